@@ -160,7 +160,8 @@ pkg_config = $(shell for n in $(2); do pkg-config $(1) $$n 2>/dev/null && break;
 
 # The command and clusters load their modules from files, and the types are only annotations.
 PACKED := $(filter-out $(addprefix lua/sediment/,command/% kafka/% types% init.lua base/lazy.lua \
-  base/source_tree.lua), $(sort $(wildcard lua/sediment/*.lua lua/sediment/*/*.lua lua/sediment/*/*/*.lua)))
+  base/source_tree.lua), $(sort $(wildcard lua/sediment/*.lua lua/sediment/*/*.lua lua/sediment/*/*/*.lua \
+  lua/sediment/*/*/*/*.lua)))
 $(B)/lua.pack: $(PACKED) tools/pack-lua.sh
 	@mkdir -p $(@D)
 	$(call show,GEN) sh tools/pack-lua.sh $(PACKED) > $@.$$$$ && mv $@.$$$$ $@

@@ -6,9 +6,9 @@ local root = (arg[1] or ".") .. "/lua"
 
 -- Layers of the same rank do not use each other.
 local RANK = {
-  base = 1, scheduler = 2, serde = 2, registry = 3, changelog = 4, format = 5, table = 6,
-  consumer = 7, transaction = 8, ["local"] = 9, kafka = 9, queue = 10, admin = 11, job = 12,
-  api = 13, mirror = 14, command = 15, resty = 16,
+  base = 1, metadata = 2, topic = 3, scheduler = 4, serde = 4, registry = 5, changelog = 6,
+  format = 7, table = 8, consumer = 9, transaction = 10, ["local"] = 11, kafka = 11, queue = 12,
+  admin = 13, job = 14, api = 15, copy = 16, mirror = 17, command = 18, resty = 19,
 }
 -- Public modules whose names do not show their layer.
 local PLACED = {

@@ -35,7 +35,7 @@ static const sdm_synonym SYNONYMS[] = {
     {NULL, NULL, 0},
 };
 
-/* lua/sediment/base/cluster_configs.lua has the types of the topic configs among these. */
+/* lua/sediment/topic/cluster_configs.lua has the types of the topic configs among these. */
 static const char *const CLUSTER_ONLY[] = {
     "default.replication.factor",
     "follower.replication.throttled.replicas",

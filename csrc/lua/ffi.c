@@ -1,4 +1,4 @@
-/* What lua/sediment/base/compiled.lua needs to call the module through LuaJIT's FFI. */
+/* What lua/sediment/topic/compiled.lua needs to call the module through LuaJIT's FFI. */
 #include "lua/table/dict.h"
 #include "lua/table/range.h"
 #include "lua/transaction/transaction.h"

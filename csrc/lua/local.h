@@ -20,7 +20,7 @@ typedef struct sdml_partition {
 
 typedef struct sdml_reader {
   sdml_object object;
-  sdm_record record;  /* lua/sediment/base/compiled.lua declares the fields up to `busy` too */
+  sdm_record record;  /* lua/sediment/topic/compiled.lua declares the fields up to `busy` too */
   bool busy;          /* a record of it is being pushed */
   int pending;        /* a result of sdml_ffi_step that the iterator has yet to return, or 0 */
   sdm_reader *reader; /* NULL after the end, an explicit close, or collection */
@@ -69,7 +69,7 @@ int sdml_store_of(lua_State *L); /* core.store_of */
 /* the method; with the partition as its third result: core.append_batch */
 void sdml_push_append_batch(lua_State *L, bool with_partition);
 
-/* ---- ffi.c, and what lua/sediment/base/compiled.lua calls without a lua_State ---- */
+/* ---- ffi.c, and what lua/sediment/topic/compiled.lua calls without a lua_State ---- */
 #define SDML_FFI_DECLINED (-0.5)
 #define SDML_ITERATOR_WRAPPER "sediment.iterator_wrapper" /* a key of the registry */
 

@@ -50,7 +50,7 @@ static inline sdm_record sdml_buffer_at(const sdml_buffer *b, size_t index) {
                       .headers_size = e->headers_size};
 }
 
-/* For limits in bytes, as in lua/sediment/base/record_size.lua. */
+/* For limits in bytes, as in lua/sediment/topic/record_size.lua. */
 enum { SDML_RECORD_OVERHEAD = 100, SDML_HEADER_OVERHEAD = 10 };
 
 static inline int64_t sdml_record_size(const sdm_record *r) {

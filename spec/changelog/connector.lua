@@ -50,7 +50,7 @@ end
 
 function Connector:send(key, value, headers, p)
   local count = self.topic and assert(self.topic:partitions()) or self.count or 1
-  local place = self.place or require("sediment.base.partitioner").partition
+  local place = self.place or require("sediment.topic.partitioner").partition
   local record = {
     key = key, value = value, headers = headers, timestamp = self.ms + 5,
     partition = p or key and place("murmur2", key, count) or self.lsn % count,

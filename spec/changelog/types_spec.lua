@@ -1,7 +1,7 @@
 -- The logical types of Connect and Debezium as JSON, and keys in their plain form.
 local Connector = require "changelog.connector"
 local Reader = require "sediment.changelog.reader"
-local check = require "sediment.base.check"
+local errors = require "sediment.base.errors"
 
 local CONNECT, DATA, TIME = "org.apache.kafka.connect.data.", "io.debezium.data.",
   "io.debezium.time."
@@ -69,7 +69,7 @@ describe("a changelog's column", function()
       { decimal(0), '"' .. ("AAAA"):rep(10 ^ 5) .. '"' }, { named(TIME .. "Date"), "1.5" },
       { named(TIME .. "Date"), "4294967296" }, { named(DATA .. "Json"), '"{"' },
     } do
-      assert.equal("invalid_record", select(3, check.catch(convert, case[1], case[2])))
+      assert.equal("invalid_record", select(3, errors.catch(convert, case[1], case[2])))
     end
   end)
 
@@ -124,7 +124,7 @@ describe("a changelog's key", function()
       assert.equal(key, (reader:key(bytes)))
     end
     for _, bytes in ipairs { '{"id":null}', "{}", "null", '{"id":', "\255", "\0\0\0\0\1\2" } do
-      assert.equal("invalid_record", select(3, check.catch(reader.key, reader, bytes)))
+      assert.equal("invalid_record", select(3, errors.catch(reader.key, reader, bytes)))
     end
   end)
 end)

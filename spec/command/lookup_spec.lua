@@ -1,8 +1,8 @@
 -- `get` and `dump --prefix` with a shared table, against the same commands reading the log.
 local Random = require "lifecycle.random"
-local check = require "sediment.base.check"
 local core = require "sediment.core"
 local disk = require "disk"
+local errors = require "sediment.base.errors"
 local lookup = require "sediment.command.keys.lookup"
 local sandbox = require "deployment.sandbox"
 local scripts = require "scripts"
@@ -39,7 +39,7 @@ describe("a command that can use a shared table", function()
     end
     given.store, given.topic, given.quiet = path, given.topic or "t", true
     local command = COMMANDS[given.key and "get" or "dump"]
-    local ok, status, message = pcall(check.catch, command.execute, given)
+    local ok, status, message = pcall(errors.catch, command.execute, given)
     rawset(io, "stdout", stdout)
     rawset(io, "stderr", stderr)
     lookup.latest, lookup.range = latest, range

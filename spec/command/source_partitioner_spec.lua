@@ -1,5 +1,5 @@
 -- `import` and `copy` give their target the partitioner that wrote the source's keys, or warn.
-local partitioner = require "sediment.base.partitioner"
+local partitioner = require "sediment.topic.partitioner"
 local scripts = require "scripts"
 local support = require "support"
 

@@ -77,7 +77,7 @@ assert(users:append("u1", '{"n":100}'))
 assert(users:append("u2", nil))
 
 -- Format 4 remembers earlier partitionings, and a table's versions of a key.
-if pcall(require, "sediment.base.partitioner") then
+if pcall(require, "sediment.topic.partitioner") then
   local config = { partitions = 2, cleanup_policy = "compact", partitioner = "crc32" }
   local grown = assert(store:topic("grown", config))
   for i = 1, 10 do assert(grown:append("k" .. i, "old", { timestamp = 1000 })) end

@@ -1,6 +1,6 @@
 -- The topic config `partitioner`.
 local contract = require "contract.store"
-local partitioner = require "sediment.base.partitioner"
+local partitioner = require "sediment.topic.partitioner"
 local support = require "support"
 
 -- Of seven partitions. kafka_append_test.c checks the same functions against librdkafka's.

@@ -1,5 +1,5 @@
 -- The writable formats, against known bytes and on seeded random ones.
-local check = require "sediment.base.check"
+local errors = require "sediment.base.errors"
 local format = require "sediment.format"
 
 local function bytes_of(hex) return format.new("key", "hex").encode(hex) end
@@ -57,7 +57,7 @@ describe("a writable format", function()
     end
     for _, name in ipairs { "int32", "int64", "double", "window:string", "session:string" } do
       local text = format.new("key", name).text
-      assert.equal("invalid_record", select(3, check.catch(text, "a plain key of some length")))
+      assert.equal("invalid_record", select(3, errors.catch(text, "a plain key of some length")))
     end
   end)
 

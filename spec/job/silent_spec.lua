@@ -1,6 +1,6 @@
 -- A job must not report success with a wrong result.
 local fixture = require "job.fixture"
-local last_header = require "sediment.base.last_header"
+local last_header = require "sediment.metadata.last_header"
 local support = require "support"
 
 local drain, script, words = fixture.drain, fixture.script, fixture.words

@@ -221,7 +221,7 @@ describe("a cluster", function()
 
     local function fill(site)
       for i = 1, 40 do
-        local p = require("sediment.base.partitioner").partition("crc32", "k" .. i, 4)
+        local p = require("sediment.topic.partitioner").partition("crc32", "k" .. i, 4)
         assert(site.topic:append("k" .. i, "v", { partition = p }))
       end
       return site

@@ -580,7 +580,7 @@ describe("resty.sediment over a cluster", function()
   it("does not resend a record that may be in the log", function()
     workers.start()
     assert.equal("unknown_topic 1", workers.run [[
-      require "sediment.base.pending".result_of = function(p)
+      require "sediment.topic.pending".result_of = function(p)
         p.maybe_written = true
         return nil, "the record may be in the log: injected", "unknown_topic"
       end

@@ -1,5 +1,5 @@
 -- A plain tombstone also goes to the partitions that its key had before the topic changed.
-local partitioner = require "sediment.base.partitioner"
+local partitioner = require "sediment.topic.partitioner"
 local support = require "support"
 
 describe("a tombstone after the partitioning has changed", function()

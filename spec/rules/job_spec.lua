@@ -1,6 +1,6 @@
 -- A job's tables beside other writers and across commits, on the injected clock.
 local Outbox = require "sediment.job.outbox"
-local check = require "sediment.base.check"
+local errors = require "sediment.base.errors"
 local new_store = require "sediment.job.store"
 local support = require "support"
 
@@ -18,7 +18,7 @@ describe("a job's table", function()
 
   -- Returns true or the code. `meanwhile` comes between the checks and the commit.
   local function commit(meanwhile)
-    local done, _, code = check.catch(store.transaction, store, function(tx)
+    local done, _, code = errors.catch(store.transaction, store, function(tx)
       outbox:send(tx)
       if meanwhile then meanwhile() end
     end, { retries = 0 })

@@ -64,7 +64,7 @@ describe("typed configs", function()
   it("are portable between clusters only if Kafka 4 has them", function()
     for name, portable in pairs { ["message.timestamp.type"] = true, ["min.insync.replicas"] = true,
       ["message.format.version"] = false, ["confluent.tier.enable"] = false } do
-      assert.equal(portable, require("sediment.base.cluster_configs").is_portable(name), name)
+      assert.equal(portable, require("sediment.topic.cluster_configs").is_portable(name), name)
     end
   end)
 

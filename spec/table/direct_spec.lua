@@ -112,7 +112,7 @@ describe("a shared table on the system clock", function()
   end)
 
   it("tries the short path of incr once, also with an injected clock", function()
-    local core, has_ffi = require "sediment.core", require("sediment.base.compiled").ffi
+    local core, has_ffi = require "sediment.core", require("sediment.topic.compiled").ffi
     local table_incr, calls = core.table_incr, 0
     core.table_incr = function(...)
       calls = calls + 1

@@ -1,5 +1,5 @@
 -- A key is one key, whichever partitions hold its records.
-local partitioner = require "sediment.base.partitioner"
+local partitioner = require "sediment.topic.partitioner"
 local state_spec = require "state"
 local support = require "support"
 

@@ -2,17 +2,9 @@
 -- where a function becomes a public method.
 local check = require "sediment.base.check"
 local core = require "sediment.core"
+local errors = require "sediment.base.errors"
 
 local call = {}
-
---- Returns the first result of a library call, or raises its failure.
----@type fun(result: any, message?: any, code?: any): any
-call.must = check.or_throw
-
----@param code string
----@param format string
----@param ... any
-function call.fail(code, format, ...) error(core.error(format:format(...), code), 0) end
 
 ---@param object any a store or a topic
 ---@return boolean
@@ -28,7 +20,7 @@ function call.topic_method(name, method)
     if not class or class.__name ~= "sediment.topic" then
       check.bad_receiver(topic, "sediment.topic", name, 2)
     end
-    local ok, result, message, code = pcall(check.catch, method, topic, ...)
+    local ok, result, message, code = pcall(errors.catch, method, topic, ...)
     if not ok then check.raise_to(2, name, 1, result) end
     if result then return result end
     return nil, message, code
@@ -62,9 +54,10 @@ end
 ---@param visit fun(name: string, topic: sediment.topic)
 function call.each_topic(store, visit)
   local open = call.is_local(store) and core.peek_topic or store.topic
-  for _, name in ipairs(call.must(store:topics())) do
-    local _, message, code = check.catch(function() visit(name, call.must(open(store, name))) end)
-    if code ~= "unknown_topic" then call.must(nil, message, code) end
+  for _, name in ipairs(errors.must(store:topics())) do
+    local _, message, code =
+      errors.catch(function() visit(name, errors.must(open(store, name))) end)
+    if code and code ~= "unknown_topic" then errors.fail(code, message) end
   end
 end
 

@@ -2,15 +2,16 @@
 local Estimate = require "sediment.admin.store_estimate"
 local call = require "sediment.admin.call"
 local core = require "sediment.core"
+local errors = require "sediment.base.errors"
 local group_status = require "sediment.admin.group_status"
 local log_estimate = require "sediment.admin.log_estimate"
 local positions = require "sediment.admin.positions"
-local retention_groups = require "sediment.base.retention_groups"
+local retention_groups = require "sediment.topic.retention_groups"
 local tiering = require "sediment.admin.tiering"
 
 local capacity = {}
 
-local must = call.must
+local must = errors.must
 
 local NEAR_RETENTION = 0.8
 local MANIFEST_ENTRY = 512 -- twice its size, since the manifest is replaced by a new file

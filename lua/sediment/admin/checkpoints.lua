@@ -2,13 +2,14 @@
 -- no log can rebuild, so it is removed only on evidence that it has seen one of the keys.
 local call = require "sediment.admin.call"
 local core = require "sediment.core"
+local errors = require "sediment.base.errors"
 local files = require "sediment.admin.files"
-local job_commit = require "sediment.base.job_commit"
+local job_commit = require "sediment.metadata.job_commit"
 local offsets = require "sediment.local.offsets"
 
 local checkpoints = {}
 
-local must = call.must
+local must = errors.must
 
 --- Every string and integer in the decoded tables, as a record key.
 ---@param tables table[]

@@ -1,6 +1,7 @@
 -- From the keys that topic:erase is given to the stored keys. Failures are raised as error objects.
 local call = require "sediment.admin.call"
 local check = require "sediment.base.check"
+local errors = require "sediment.base.errors"
 local format = require "sediment.format"
 local keyed = require "sediment.table.keyed"
 local keys = require "sediment.admin.keys"
@@ -56,7 +57,7 @@ function erase_keys.check_absent(topic, absent)
   end
   if not next(missed) then return end
   keys.scan(topic, { on_progress = function() end }, function(_, _, key, value)
-    if value and missed[key] then call.fail("not_found", "%s", missed[key]) end
+    if value and missed[key] then errors.fail("not_found", "%s", missed[key]) end
   end)
 end
 

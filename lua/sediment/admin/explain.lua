@@ -3,17 +3,18 @@
 local call = require "sediment.admin.call"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
+local errors = require "sediment.base.errors"
 local key_fates = require "sediment.admin.key_fates"
 local keys = require "sediment.admin.keys"
 local loss = require "sediment.admin.loss"
 local queues = require "sediment.admin.queues"
 local reasons = require "sediment.admin.reasons"
-local retention_groups = require "sediment.base.retention_groups"
+local retention_groups = require "sediment.topic.retention_groups"
 local tiering = require "sediment.admin.tiering"
 
 local explain = {}
 
-local must, NEVER = call.must, math.huge
+local must, NEVER = errors.must, math.huge
 
 ---@class sediment.explain_context
 ---@field topic sediment.topic
@@ -212,7 +213,7 @@ function explain.topic(topic, given)
   local context, store = context_of(topic, options), core.store_of(topic)
   local status, count = must(core.store_status(store)), must(topic:partitions())
   if context.key and context.config["key.expiry"] then
-    local latest = check.catch(keys.latest, topic, context.key, { on_progress = function() end })
+    local latest = errors.catch(keys.latest, topic, context.key, { on_progress = function() end })
     context.deadline = latest and latest.value and latest.headers and core.deadline(latest.headers)
   end
   local result = {

@@ -1,16 +1,16 @@
 -- Lists the files of a local store while other processes change them.
-local call = require "sediment.admin.call"
 local core = require "sediment.core"
+local errors = require "sediment.base.errors"
 
 local files = {}
 
---- Like call.must, but a missing file is not a failure.
+--- Like errors.must, but a missing file is not a failure.
 ---@param result any
 ---@param message? string
 ---@param code? string
 ---@return any
 function files.unless_missing(result, message, code)
-  if code ~= "not_found" then return call.must(result, message, code) end
+  if code ~= "not_found" then return errors.must(result, message, code) end
 end
 
 ---@class sediment.partition_directory
@@ -23,7 +23,7 @@ end
 ---@return string[] others the names of all other directories
 function files.directories(store)
   local list, others = {}, {}
-  for _, name in ipairs(call.must(core.list_files(store, ""))) do
+  for _, name in ipairs(errors.must(core.list_files(store, ""))) do
     local topic, number = name:match "^(.+)%-(%d+)$"
     topic = topic or name:match "^(.+)%-%d+%.[^.]+%-delete$"
     local is_directory = select(2, core.file_size(store, name)) == true

@@ -5,7 +5,7 @@ local core = require "sediment.core"
 local group = require "sediment.local.group"
 local groups = require "sediment.local.groups"
 local mirror_status = require "sediment.admin.mirror_status"
-local retention_groups = require "sediment.base.retention_groups"
+local retention_groups = require "sediment.topic.retention_groups"
 
 local group_status = {}
 

@@ -1,11 +1,11 @@
 -- Derives what happens to each record of one key from the forecast of its segments.
-local call = require "sediment.admin.call"
 local core = require "sediment.core"
-local retention_groups = require "sediment.base.retention_groups"
+local errors = require "sediment.base.errors"
+local retention_groups = require "sediment.topic.retention_groups"
 
 local key_fates = {}
 
-local must, NEVER = call.must, math.huge
+local must, NEVER = errors.must, math.huge
 local FAR_MS = 253402300800000 -- the year 10000
 
 ---@param rule string

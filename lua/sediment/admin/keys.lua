@@ -2,11 +2,12 @@
 -- choose the partition and adding partitions does not move records.
 local call = require "sediment.admin.call"
 local core = require "sediment.core"
+local errors = require "sediment.base.errors"
 local versions = require "sediment.table.versions"
 
 local keys = {}
 
-local must = call.must
+local must = errors.must
 
 ---@class sediment.lookup_options
 ---@field partition? integer

@@ -1,10 +1,11 @@
 -- What retention would delete now, and which groups have not read it.
 local call = require "sediment.admin.call"
+local errors = require "sediment.base.errors"
 local group_status = require "sediment.admin.group_status"
 
 local loss = {}
 
-local must = call.must
+local must = errors.must
 
 ---@class sediment.cut the offsets that one partition loses
 ---@field partition integer

@@ -6,6 +6,7 @@ local Retry = require "sediment.scheduler.retry"
 local call = require "sediment.admin.call"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
+local errors = require "sediment.base.errors"
 local group_status = require "sediment.admin.group_status"
 local job_metrics = require "sediment.admin.jobs"
 local job_status = require "sediment.local.job_status"
@@ -194,11 +195,11 @@ end
 
 -- A topic's stats, with the other fields that PARTITION reads.
 local function measure(topic, now)
-  local stats, config = call.must(topic:stats()), call.must(topic:config())
+  local stats, config = errors.must(topic:stats()), errors.must(topic:config())
   local policy, local_limit = config["cleanup.policy"], tiering.local_limit(config, "bytes")
   local limit = local_limit or policy:find "delete" and config["retention.bytes"] or -1
   for p, s in pairs(stats.partitions) do
-    for name, value in pairs(call.must(core.partition_status(topic, p))) do s[name] = value end
+    for name, value in pairs(errors.must(core.partition_status(topic, p))) do s[name] = value end
     local oldest = s.log_end_offset > s.log_start_offset and positions.timestamp_at(topic, p, s.log_start_offset)
     s.oldest_age = oldest and math.max(0, now - oldest) / 1000
     s.size_limit = limit >= 0 and limit + 0.0 + config["segment.bytes"]
@@ -249,7 +250,7 @@ local function add_labels(lines, labels)
 end
 
 local function text_of(store, labels)
-  local stats, limited, found, now = { topics = {} }, {}, call.must(group_status.all(store)), core.now(store)
+  local stats, limited, found, now = { topics = {} }, {}, errors.must(group_status.all(store)), core.now(store)
   local mirrored = {}
   call.each_topic(store, function(name, topic)
     stats.topics[name] = measure(topic, now)
@@ -274,10 +275,10 @@ local function text_of(store, labels)
   add_groups(lines, found, stats.topics)
   add_retention_used(lines, limited)
   add_mirrors(lines, mirrored, now)
-  add_jobs(lines, call.must(job_status.all(store)), found)
+  add_jobs(lines, errors.must(job_status.all(store)), found)
   add_queues(lines, queues.stats(store))
   add_retrying(lines, store)
-  add_status(lines, call.must(core.store_status(store)), now)
+  add_status(lines, errors.must(core.store_status(store)), now)
   gauge(lines, "topics", "Topics.", topics)
   gauge(lines, "partitions", "Partitions.", #list)
   gauge(lines, "uncleanable_partitions", "Partitions whose last compaction failed.", uncleanable)
@@ -294,7 +295,7 @@ function metrics.of(store, options)
   local labels = check.options("metrics", 1, options, { labels = "table" }).labels or {}
   local invalid = metrics.label_error(labels)
   if invalid then check.refuse("metrics", 1, invalid, 1) end
-  return check.catch(text_of, store, labels)
+  return errors.catch(text_of, store, labels)
 end
 
 return metrics

@@ -2,11 +2,12 @@
 -- topic's copy. Failures are raised as error objects.
 local call = require "sediment.admin.call"
 local check = require "sediment.base.check"
-local partitioner = require "sediment.base.partitioner"
+local errors = require "sediment.base.errors"
+local partitioner = require "sediment.topic.partitioner"
 
 local partitioning = {}
 
-local must = call.must
+local must = errors.must
 local PARTITIONS, KEYS, RECORDS, COUNTS = 16, 256, 500, 256
 local CHANCE = 1e-4
 
@@ -43,7 +44,7 @@ end
 function partitioning.sample(log, numbers)
   local sample, count = {}, math.min(#numbers, PARTITIONS)
   for i = 1, count do
-    check.catch(add_keys, sample, log, numbers[i], math.ceil(KEYS / count / 2))
+    errors.catch(add_keys, sample, log, numbers[i], math.ceil(KEYS / count / 2))
   end
   return sample
 end
@@ -157,7 +158,7 @@ function partitioning.importing(import)
       check.relay_to(2, "import", pcall(import, store, name, directory, options))
     if not log_end then return nil, skipped, code end
     local p = tonumber(options and options.partition) or 0
-    check.catch(function() partitioning.after_import(must(store:topic(name)), p) end)
+    errors.catch(function() partitioning.after_import(must(store:topic(name)), p) end)
     return log_end, skipped
   end
 end

@@ -1,8 +1,8 @@
 -- How much a queue's state holds while a destination is down, and every task awaits a retry.
 local Scheduler = require "sediment.scheduler"
 local State = require "sediment.queue.state"
-local check = require "sediment.base.check"
 local core = require "sediment.core"
+local errors = require "sediment.base.errors"
 local layout = require "sediment.queue.layout"
 local write_rate = require "sediment.admin.write_rate"
 
@@ -10,7 +10,7 @@ local PER_TASK = 200
 
 local function counts_of(store, queue)
   local state = State.open(store, queue.topic, queue.group, Scheduler.blocking)
-  local text = check.catch(state.table.get, state.table, layout.COUNTS)
+  local text = errors.catch(state.table.get, state.table, layout.COUNTS)
   state:close()
   return layout.decode_counts(text)
 end
@@ -38,7 +38,7 @@ end
 ---@param queue { topic: string, group: string }
 ---@return number bytes
 return function(store, queue)
-  local counts = check.catch(counts_of, store, queue) or layout.decode_counts()
+  local counts = errors.catch(counts_of, store, queue) or layout.decode_counts()
   local max_pending = math.max(counts.max_pending, layout.MAX_PENDING)
   local count, each = records_of(core.peek_topic(store, queue.topic))
   local per_task = math.max(1, math.min(counts.max, layout.TASK_BYTES / math.max(each, 1)))

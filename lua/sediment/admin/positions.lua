@@ -1,17 +1,18 @@
 -- Where consumer groups are, in time and relative to retention, and moving them.
 local call = require "sediment.admin.call"
 local core = require "sediment.core"
+local errors = require "sediment.base.errors"
 local group_status = require "sediment.admin.group_status"
-local job_commit = require "sediment.base.job_commit"
+local job_commit = require "sediment.metadata.job_commit"
 local membership = require "sediment.local.group"
 local offsets = require "sediment.local.offsets"
 local queues = require "sediment.admin.queues"
-local retention_groups = require "sediment.base.retention_groups"
+local retention_groups = require "sediment.topic.retention_groups"
 local tiering = require "sediment.admin.tiering"
 
 local positions = {}
 
-local must = call.must
+local must = errors.must
 local HAS_MEMBERS = "group '%s' has active members; stop them first"
 
 --- The timestamp of the first record at or after an offset; nil if there is none or it is
@@ -105,7 +106,7 @@ local function resolve(topic, move, to)
   if type(to) == "table" then to = must(topic:offset_for_time(math.max(0, to.time), p)) or stop end
   move.offset = to == "earliest" and start or to == "latest" and stop or to
   if move.offset < start or move.offset > stop then
-    call.fail(
+    errors.fail(
       "offset_out_of_range",
       "%s-%d: offset %.0f is out of range; the log spans %.0f to %.0f",
       move.topic,
@@ -172,12 +173,12 @@ function positions.seek(store, group, to, options)
   local status, message, code = group_status.of(store, group)
   status = code == "not_found" and { members = 0, offsets = {} } or must(status, message, code)
   if status.members > 0 and not options.dry_run then
-    call.fail("busy", HAS_MEMBERS, group)
+    errors.fail("busy", HAS_MEMBERS, group)
   end
   local moves, commits = {}, {}
   for _, name in ipairs(options.topics) do
     if status.mirrors and status.mirrors[name] then
-      call.fail("unsupported", "group '%s' belongs to a mirror and cannot be moved", group)
+      errors.fail("unsupported", "group '%s' belongs to a mirror and cannot be moved", group)
     end
     commits[name] = {}
   end

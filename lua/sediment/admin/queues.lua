@@ -6,11 +6,12 @@ local State = require "sediment.queue.state"
 local call = require "sediment.admin.call"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
+local errors = require "sediment.base.errors"
 local groups = require "sediment.local.groups"
 local layout = require "sediment.queue.layout"
 local membership = require "sediment.local.group"
 local offsets = require "sediment.local.offsets"
-local queue_commit = require "sediment.base.queue_commit"
+local queue_commit = require "sediment.metadata.queue_commit"
 local queue_group = require "sediment.queue.group"
 local redelivery = require "sediment.queue.redelivery"
 local repairs = require "sediment.queue.repairs"
@@ -18,7 +19,7 @@ local stats_of = require "sediment.queue.stats"
 
 local queues = {}
 
-local must = call.must
+local must = errors.must
 
 local HAS_WORKERS = "group '%s' has active members; stop them first"
 
@@ -81,12 +82,12 @@ end
 -- Calls `f(state, identity)`, and returns its result, or nil, message, code.
 local function with_state(store, queue, f)
   local state, message, code =
-    check.catch(State.open, store, queue.topic, queue.group, Scheduler.blocking)
+    errors.catch(State.open, store, queue.topic, queue.group, Scheduler.blocking)
   if not state then return nil, message, code end
   local result
-  result, message, code = check.catch(function()
+  result, message, code = errors.catch(function()
     local identity = state:identity(state.table:get(layout.IDENTITY))
-    if not identity then call.fail("unknown_topic", "topic '%s' is empty", state.name) end
+    if not identity then errors.fail("unknown_topic", "topic '%s' is empty", state.name) end
     return f(state, identity)
   end)
   state:close()
@@ -215,7 +216,7 @@ function queues.seek(store, group, moves, is_latest, is_dry_run)
   for _, queue in ipairs(list) do by_topic[queue.topic] = {} end
   for _, move in ipairs(moves) do
     if not by_topic[move.topic] then
-      call.fail("not_found", "group '%s' has queues, but none on topic '%s'", group, move.topic)
+      errors.fail("not_found", "group '%s' has queues, but none on topic '%s'", group, move.topic)
     end
     table.insert(by_topic[move.topic], move)
   end
@@ -255,7 +256,9 @@ end
 ---@param group string
 ---@return true?, string?, string?
 function queues.delete_group(store, group)
-  return groups.delete(store, group, function() return check.catch(delete_queues, store, group) end)
+  return groups.delete(store, group, function()
+    return errors.catch(delete_queues, store, group)
+  end)
 end
 
 return queues

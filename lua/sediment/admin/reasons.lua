@@ -1,5 +1,5 @@
 -- Puts the predictions of `explain` into words.
-local retention_groups = require "sediment.base.retention_groups"
+local retention_groups = require "sediment.topic.retention_groups"
 local tiering = require "sediment.admin.tiering"
 local units = require "sediment.admin.units"
 

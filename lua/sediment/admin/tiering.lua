@@ -1,6 +1,7 @@
 -- What a store knows about its remote tier. Nothing here contacts the tier.
 local call = require "sediment.admin.call"
 local core = require "sediment.core"
+local errors = require "sediment.base.errors"
 
 local tiering = {}
 
@@ -9,7 +10,7 @@ local AS_TOTAL = -2
 --- The result of store:tier(); nil for a cluster too.
 ---@param store sediment.store
 ---@return table?
-function tiering.of(store) return call.is_local(store) and call.must(store:tier()) or nil end
+function tiering.of(store) return call.is_local(store) and errors.must(store:tier()) or nil end
 
 --- A limit of local retention; nil unless the topic moves segments to the tier.
 ---@param config table<string, any>
@@ -49,8 +50,8 @@ end
 ---@param topic sediment.topic
 ---@return table[] list
 function tiering.add_partitions(list, name, topic)
-  local partitions = call.must(topic:stats()).partitions --[[@as table]]
-  local disabled = call.must(topic:config())["remote.log.copy.disable"]
+  local partitions = errors.must(topic:stats()).partitions --[[@as table]]
+  local disabled = errors.must(topic:config())["remote.log.copy.disable"]
   for p = 0, #partitions do
     local remote = partitions[p].remote
     if remote then

@@ -1,7 +1,7 @@
 -- The rate at which a topic is written, by the timestamps of records sampled at many offsets. The
 -- clock plays no part, so a store that has been stopped or copied shows the rate that it had when
 -- it ran.
-local check = require "sediment.base.check"
+local errors = require "sediment.base.errors"
 
 local write_rate = {}
 
@@ -50,7 +50,7 @@ function write_rate.each_stride(first, limit, f)
   local count = math.min(STRIDES, limit - first)
   local function edge(i) return first + math.floor((limit - first) * (i / count)) end
   for i = 1, count do
-    local _, _, code = check.catch(f, edge(i - 1), edge(i))
+    local _, _, code = errors.catch(f, edge(i - 1), edge(i))
     -- Retention may have moved the log start meanwhile.
     if code and code ~= "offset_out_of_range" then return code end
   end

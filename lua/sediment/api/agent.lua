@@ -5,7 +5,7 @@ local open = require "sediment.api.open"()
 local transact = require "sediment.kafka.producer_claims"
 local core = require "sediment.kafka.core"
 local cluster_log = require("sediment.kafka.table").log
-local record_size = require "sediment.base.record_size"
+local record_size = require "sediment.topic.record_size"
 
 local BATCH, BATCH_BYTES, FIELDS = 512, 1024 * 1024, 5
 local PATIENCE_MS = 1000                  -- A table's reader then responds, so that a long load does not time out.

@@ -1,7 +1,7 @@
 -- Opens local stores, with or without a scheduler.
 local append_queue = require "sediment.scheduler.append_queue"
 local classes = require "sediment.api.classes"
-local compiled = require "sediment.base.compiled"
+local compiled = require "sediment.topic.compiled"
 local core = require "sediment.core"
 local handles = require "sediment.local.handles"
 local nginx_errors = require "sediment.base.nginx_errors"

@@ -134,21 +134,6 @@ function check.copy_with(options, name, value)
   return copy
 end
 
---- What a method answered, which inside an iteration nobody looks at: a failure is raised, as the object that the core's iterators raise.
---- nil alone is none.
-function check.or_throw(result, message, code)
-  if result == nil and message ~= nil then error(core.error(message, code), 0) end
-  return result
-end
-
---- The reverse: calls f(...), and returns such an object as nil, message, code.
-function check.catch(f, ...)
-  local ok, result, message, code = pcall(f, ...)
-  if ok then return result, message, code end
-  if type(result) ~= "table" or not result.code then error(result, 0) end
-  return nil, result.message, result.code
-end
-
 --- Raises at the caller of the method, `level` above, unless the argument is nothing or a number of milliseconds.
 function check.timeout(method, argument, timeout_ms, level)
   if timeout_ms == nil then return end

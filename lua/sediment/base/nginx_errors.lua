@@ -1,10 +1,12 @@
 -- nginx logs an uncaught error that is not a string as "unknown reason". Iterator errors must stay
 -- objects for programs that catch them, so their message is logged when they are raised.
 local core = require "sediment.core"
+local errors = require "sediment.base.errors"
 
 local nginx_errors = {}
 
 local ROOT = debug.getinfo(1, "S").source:match "^(.*)sediment/base/[^/]*$" or "@"
+local ERRORS = debug.getinfo(errors.catch, "S").source
 
 ---@param source string
 ---@return boolean
@@ -29,11 +31,28 @@ local function is_caught()
   end
 end
 
+--- Whether errors.catch gets the failure before the program does, and makes it a result.
+---@return boolean
+local function becomes_result()
+  local level = 1
+  repeat
+    level = level + 1
+    local frame = debug.getinfo(level, "f")
+    if frame and frame.func == pcall then
+      local caller = debug.getinfo(level + 1, "S")
+      if not caller or not is_library(caller.source) then return false end
+      if caller.source == ERRORS then return true end
+    end
+  until not frame
+  return false
+end
+
 --- Does nothing outside nginx.
 function nginx_errors.install()
   local ngx = rawget(_G, "ngx")
   if type(ngx) ~= "table" or not ngx.log then return end
   getmetatable(core.error("", "")).on_raise = function(failure)
+    if becomes_result() then return end
     ngx.log(is_caught() and ngx.INFO or ngx.ERR,
       "sediment: ", failure.message, " (", failure.code, ")")
   end

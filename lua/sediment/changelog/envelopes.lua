@@ -1,10 +1,12 @@
 -- Takes the payload of a Kafka Connect record out of its envelope or its registry framing, with its
 -- compiled schema. Failures are raised as error objects.
 local core = require "sediment.core"
-local must = require("sediment.base.check").or_throw
+local errors = require "sediment.base.errors"
 local registry = require "sediment.registry"
 local text = require "sediment.changelog.text"
 local types = require "sediment.changelog.types"
+
+local must = errors.must
 
 local KEPT = 64
 

@@ -1,7 +1,7 @@
 -- sediment cat: prints records, one a line.
+local errors = require "sediment.base.errors"
 local sediment = require "sediment"
 local core = require "sediment.core"
-local check = require "sediment.base.check"
 local arguments = require "sediment.command.arguments"
 local CatFormats = require "sediment.command.cat_formats"
 local cat_options = require "sediment.command.cat_options"
@@ -22,7 +22,7 @@ characters and invalid UTF-8 are escaped (\n, \x1b). A missing key and the value
 print as null. Records from several partitions are interleaved; --json merges those of a compacted
 topic by time if its keys may have moved, except with --follow or --to. No offsets are committed.]]
 
-local must = check.or_throw
+local must = errors.must
 
 local MOST, SLICE_MS = 500, 200
 
@@ -111,7 +111,7 @@ end
 
 local function over(from, message, code, given, store)
   if not from then return nil, message, code end
-  local ok, status, why, what = pcall(check.catch, perform, from, given, store)
+  local ok, status, why, what = pcall(errors.catch, perform, from, given, store)
   from:close()
   if not ok then error(status, 0) end
   return status, why, what

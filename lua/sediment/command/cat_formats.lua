@@ -1,6 +1,6 @@
 -- Converts the records of `sediment cat` by --key-format and --value-format.
-local check = require "sediment.base.check"
 local core = require "sediment.core"
+local errors = require "sediment.base.errors"
 local formats = require "sediment.command.formats"
 local naming = require "sediment.command.keys.naming"
 local text = require "sediment.command.text"
@@ -61,7 +61,7 @@ function Formats:write(printer, buffer, span, to)
     if self:matches(r.key) and convert(self, r) then
       self.buffer:clear()
       local _, failure, why = self.buffer:add(r.offset, r.key, r.value, r.timestamp, r.headers)
-      check.or_throw(nil, failure, why)
+      errors.fail(why, failure)
       local done, message, code = printer:write(io.stdout, self.buffer, 1, 1, span.partition)
       if not done then return nil, message, code end
     end

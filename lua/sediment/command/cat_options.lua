@@ -1,5 +1,7 @@
 -- The options of `sediment cat` that select and format records.
-local must = require("sediment.base.check").or_throw
+local errors = require "sediment.base.errors"
+
+local must = errors.must
 
 local cat_options = {}
 

@@ -3,6 +3,7 @@ local arguments = require "sediment.command.arguments"
 local call = require "sediment.admin.call"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
+local errors = require "sediment.base.errors"
 local impact = require "sediment.command.impact"
 local json = require "sediment.command.json"
 local notices = require "sediment.command.notices"
@@ -17,7 +18,7 @@ defaults.description = [[
 Without options, lists the saved defaults. The store options offsets.retention.minutes and
 remote.storage.url are saved in the same way.]]
 
-local must = call.must
+local must = errors.must
 local OFFSETS_RETENTION = "offsets.retention.minutes"
 local REMOTE_URL = "remote.storage.url"
 local LIMITED = "%s in the topics that its program opens, otherwise %s"
@@ -34,7 +35,7 @@ end
 ---@param f function
 ---@param ... any
 local function as_usage(f, ...)
-  local valid, result, message, code = pcall(check.catch, f, ...)
+  local valid, result, message, code = pcall(errors.catch, f, ...)
   if not valid then return nil, check.bare(result), "usage" end
   return result, message, code
 end

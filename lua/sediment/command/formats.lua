@@ -1,6 +1,6 @@
 -- --key-format and --value-format.
-local call = require "sediment.admin.call"
 local check = require "sediment.base.check"
+local errors = require "sediment.base.errors"
 local format = require "sediment.format"
 local registry_option = require "sediment.command.registry"
 local shown_key = require "sediment.table.shown_key"
@@ -42,7 +42,7 @@ function formats.encoder(name, what, code)
   return function(text)
     if not (encode and text) then return text end
     local bytes, problem = encode(text)
-    if not bytes then call.fail(code, "%s: %s", what, problem) end
+    if not bytes then errors.fail(code, "%s: %s", what, problem) end
     return bytes
   end
 end
@@ -59,11 +59,11 @@ end
 
 local function text_of(part, of, bytes, p, offset)
   if not (of and bytes) then return bytes end
-  call.must(format.fetch(of, bytes))
-  local text, problem, code = check.catch(of.text, bytes)
+  errors.must(format.fetch(of, bytes))
+  local text, problem, code = errors.catch(of.text, bytes)
   if not code then return text end
   local where = p and ("partition %d, offset %.0f"):format(p, offset) or "key " .. shown_key(bytes)
-  return call.fail(code, "%s: --%s-format: %s", where, part, problem)
+  return errors.fail(code, "%s: --%s-format: %s", where, part, problem)
 end
 
 --- Decodes a key, and raises an error object if it does not fit. It may wait for a schema.

@@ -8,7 +8,7 @@ local text = require "sediment.command.text"
 local group_status = require "sediment.admin.group_status"
 local mirrors = require "sediment.admin.mirrors"
 local queues = require "sediment.admin.queues"
-local retention_groups = require "sediment.base.retention_groups"
+local retention_groups = require "sediment.topic.retention_groups"
 
 local groups = { summary = "List, describe, move or delete consumer groups." }
 

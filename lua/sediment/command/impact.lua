@@ -1,7 +1,7 @@
 -- Describes what a change destroys. Nothing here fails: a corrupt topic must remain deletable.
 local call = require "sediment.admin.call"
 local offsets = require "sediment.local.offsets"
-local retention_groups = require "sediment.base.retention_groups"
+local retention_groups = require "sediment.topic.retention_groups"
 local text = require "sediment.command.text"
 local tiering = require "sediment.admin.tiering"
 

@@ -73,7 +73,7 @@ local REMEDIES = {
 
 local function perform(module, given, parser)
   if given.times then require "sediment.command.notices".times("sediment " .. given.command, given.times) end
-  local status, message, code = require "sediment.base.check".catch(module.execute, given, parser)
+  local status, message, code = require "sediment.base.errors".catch(module.execute, given, parser)
   local flushed, why = output.flush()
   if status and flushed then return status end
   text.complain("sediment " .. given.command, message or why)

@@ -1,5 +1,5 @@
 -- Reports input that is valid but may not do what the user expects.
-local cluster_configs = require "sediment.base.cluster_configs"
+local cluster_configs = require "sediment.topic.cluster_configs"
 local text = require "sediment.command.text"
 
 local notices = {}

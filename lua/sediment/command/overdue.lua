@@ -1,14 +1,14 @@
 -- Commands do no maintenance. One that keeps running may be the store's only process, so it says
 -- once if retention has something to delete and nobody does that.
 local address = require "sediment.base.address"
-local check = require "sediment.base.check"
 local core = require "sediment.core"
+local errors = require "sediment.base.errors"
 local sediment = require "sediment"
 local text = require "sediment.command.text"
 
 local overdue = {}
 
-local must = check.or_throw
+local must = errors.must
 
 local DELAY_MS = 5000 -- A command that ends sooner is silent.
 local CHECK_INTERVAL_MS = 300000 -- of retention, by default; a store does not save its options
@@ -33,7 +33,7 @@ local function overdue_topic(store)
   if status.maintained or is_recent then return nil end
   for _, name in ipairs(must(store:topics())) do
     local topic = store:topic(name)
-    if topic and check.catch(has_expired_segment, topic, now) then return name end
+    if topic and errors.catch(has_expired_segment, topic, now) then return name end
   end
 end
 
@@ -41,7 +41,7 @@ end
 local function find(path)
   local store = sediment.open(path, { readonly = true, background = false })
   if not store then return nil end
-  local name = check.catch(overdue_topic, store)
+  local name = errors.catch(overdue_topic, store)
   store:close()
   return name
 end

@@ -1,6 +1,7 @@
 -- sediment queue
 local arguments = require "sediment.command.arguments"
 local call = require "sediment.admin.call"
+local errors = require "sediment.base.errors"
 local group_status = require "sediment.admin.group_status"
 local json = require "sediment.command.json"
 local queues = require "sediment.admin.queues"
@@ -55,7 +56,7 @@ end
 
 local function show(store, given)
   local list = queues.stats(store, given.topic, given.group)
-  local groups, failure = call.must(group_status.all(store)), nil
+  local groups, failure = errors.must(group_status.all(store)), nil
   for _, stats in ipairs(list) do
     stats.workers = groups[stats.group] and groups[stats.group].members or 0
     if stats.error then
@@ -90,7 +91,7 @@ function queue.execute(given)
     if not call.is_local(store) then return nil, NO_CLUSTER, "unsupported" end
     local list = queues.list(store, given.topic, given.group)
     if not list[1] then
-      call.must(store:topic(given.topic))
+      errors.must(store:topic(given.topic))
       local of = given.group and (" of group '%s'"):format(text.escaped(given.group)) or ""
       return nil, ("topic '%s' has no queue%s"):format(given.topic, of), "not_found"
     end

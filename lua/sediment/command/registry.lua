@@ -1,6 +1,7 @@
 -- The option --registry, and the registry's settings in the file of --command-config.
 local client = require "sediment.command.client"
 local check = require "sediment.base.check"
+local errors = require "sediment.base.errors"
 local registry = require "sediment.registry"
 
 local option = {}
@@ -27,7 +28,7 @@ function option.options(given)
   local file, origin = client.file(given)
   if file and not given.client_config then -- The file may be a pipe, so it is read once.
     local config, message = client.read(file, origin)
-    given.client_config = check.or_throw(config, message, "io")
+    given.client_config = errors.must(config, message, "io")
   end
   local config = given.client_config or {}
   local options = check.copy_with(config.registry or {}, "url", given.registry)
@@ -39,7 +40,7 @@ function option.options(given)
   end
   options.source = nil
   local problem = registry.problem(options)
-  if problem then check.or_throw(nil, ("%s: %s"):format(file, problem), "usage") end
+  if problem then errors.fail("usage", ("%s: %s"):format(file, problem)) end
   return options
 end
 

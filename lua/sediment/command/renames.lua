@@ -3,6 +3,7 @@
 -- Failures are raised as error objects.
 local check = require "sediment.base.check"
 local core = require "sediment.core"
+local errors = require "sediment.base.errors"
 local membership = require "sediment.local.group"
 local offsets = require "sediment.local.offsets"
 local records = require "sediment.job.records"
@@ -10,7 +11,7 @@ local text = require "sediment.command.text"
 
 local renames = {}
 
-local must = check.or_throw
+local must = errors.must
 
 local PREFIX = "script/"
 local NO_ENTRY, NOT_A_DIRECTORY = 2, 20
@@ -87,14 +88,14 @@ local function reject_rename(store, scripts, digest)
   for group, value in pairs(scripts) do
     local old_digest, path = value:match "^(%S+) (.*)$"
     if old_digest == digest and is_gone(path) and has_commits(store, group) then
-      must(nil, STOP:format(text.escaped(path), ("%q"):format(group)), "policy")
+      errors.fail("policy", STOP:format(text.escaped(path), ("%q"):format(group)))
     end
   end
 end
 
 -- The job must still run on a full disk, which it may free, and without access to the topic.
 local function tolerate(given, f)
-  local _, message = check.catch(f)
+  local _, message = errors.catch(f)
   if message and not given.quiet then text.complain("sediment run", UNRECORDED:format(message)) end
   return not message
 end
@@ -107,7 +108,7 @@ function renames.check(store, script, given)
   if given.no_commit then return end
   local is_local, group = check.is_local_store(store), given.group or script.group
   if given.group or not script.is_named_by_file then
-    return is_local and check.catch(open_local, store, group) -- Its commits keep their record.
+    return is_local and errors.catch(open_local, store, group) -- Its commits keep their record.
   end
   -- On a cluster, a job that may repeat records anyway is spared the internal topic.
   if not (is_local or script.exactly_once) then return end

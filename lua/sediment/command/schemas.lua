@@ -2,8 +2,8 @@
 local address = require "sediment.base.address"
 local arguments = require "sediment.command.arguments"
 local bundle = require "sediment.registry.bundle"
-local check = require "sediment.base.check"
 local core = require "sediment.core"
+local errors = require "sediment.base.errors"
 local registry = require "sediment.registry"
 local registry_option = require "sediment.command.registry"
 local serde = require "sediment.serde"
@@ -25,19 +25,18 @@ function schemas.define(command)
   command:flag("--json", "Print each schema in full, as a line of JSON.")
 end
 
-local must = check.or_throw
 local FILE_MAX = 16 * bundle.SIZE_MAX
 
 local function contents(path)
   local file, message = io.stdin, nil ---@type file*?, string?
   if path ~= "-" then file, message = io.open(path, "rb") end
-  if not file then return must(nil, message, "io") end
+  if not file then return errors.fail("io", "%s", message) end
   local parts, size = {}, 0
   repeat
     local part, failure = file:read(65536)
-    must(nil, failure and path .. ": " .. failure, "io")
+    if failure then errors.fail("io", "%s: %s", path, failure) end
     parts[#parts + 1], size = part, size + #(part or "")
-    if size > FILE_MAX then must(nil, path .. " is larger than 128 MiB", "too_large") end
+    if size > FILE_MAX then errors.fail("too_large", path .. " is larger than 128 MiB") end
   until not part
   if path ~= "-" then file:close() end
   return table.concat(parts)
@@ -46,7 +45,7 @@ end
 local function read_bundles(path)
   local list, by_version, lines, number = {}, {}, {}, 0
   local function reject(at, why)
-    must(nil, ("%s:%d: %s"):format(path, at, why), "invalid_record")
+    errors.fail("invalid_record", ("%s:%d: %s"):format(path, at, why))
   end
   for line in (contents(path) .. "\n"):gmatch "([^\n]*)\n" do
     number = number + 1
@@ -61,7 +60,7 @@ local function read_bundles(path)
   local function find(reference) return by_version[bundle.key(reference)] end
   local by_id = {}
   for _, schema in ipairs(list) do
-    local linked, why = check.catch(bundle.resolve, schema, find)
+    local linked, why = errors.catch(bundle.resolve, schema, find)
     if not linked then reject(lines[schema], ("schema %d: %s"):format(schema.id, why)) end
     local _, problem, code = serde.compile(linked --[[@as sediment.serde.schema]])
     if code == "invalid_record" then

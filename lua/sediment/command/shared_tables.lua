@@ -3,8 +3,8 @@
 local Scheduler = require "sediment.scheduler"
 local address = require "sediment.base.address"
 local call = require "sediment.admin.call"
-local check = require "sediment.base.check"
 local core = require "sediment.core"
+local errors = require "sediment.base.errors"
 local output = require "sediment.command.output"
 local steps = require "sediment.table.shared.steps"
 local text = require "sediment.command.text"
@@ -12,7 +12,7 @@ local transient = require "sediment.base.transient"
 
 local shared_tables = {}
 
-local must = call.must
+local must = errors.must
 -- On a busy machine, a lock's holder can seem suspended for a moment.
 local LOCKED_MS, RETRY_MS = 2000, 10
 
@@ -90,7 +90,7 @@ function shared_tables.update(command, store, names)
   for _, name in ipairs(names --[[@as string[] ]]) do
     -- During a cluster's outage, each table would delay the exit by another timeout.
     if is_local or not transient.is_outage(code) then
-      message, code = select(2, check.catch(update, store, name))
+      message, code = select(2, errors.catch(update, store, name))
     end
     if message and code ~= "unknown_topic" and code ~= "readonly" then
       local warning = "warning: the shared table of '%s' lags behind its topic until a program "
@@ -113,7 +113,7 @@ function shared_tables.update_in(command, store, directory, open)
   local has_tables = (there:topics() or {})[1] ~= nil
   there:close()
   if not has_tables then return end
-  local _, message = check.catch(function()
+  local _, message = errors.catch(function()
     if not require("sediment.kafka.core").life(store).closed then deliver(store) end
     local other = must(open())
     shared_tables.update(command, other, "all")

@@ -65,7 +65,7 @@ function stores.configs(given)
     if known == nil then known = has_tier(path) end
     return known
   end
-  return function(values) return require "sediment.base.cluster_configs".read_locally(values, is_tiered) end
+  return function(values) return require "sediment.topic.cluster_configs".read_locally(values, is_tiered) end
 end
 
 -- A partition's folder is taken for a store now and then.

@@ -1,6 +1,6 @@
 -- sediment topics --create, --set, --unset and --partitions: `apply` for one topic.
 local arguments = require "sediment.command.arguments"
-local check = require "sediment.base.check"
+local errors = require "sediment.base.errors"
 local impact = require "sediment.command.impact"
 local json = require "sediment.command.json"
 local notices = require "sediment.command.notices"
@@ -10,7 +10,7 @@ local text = require "sediment.command.text"
 
 local change = {}
 
-local must = check.or_throw
+local must = errors.must
 
 ---@param command table
 function change.define(command)

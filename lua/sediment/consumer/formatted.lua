@@ -2,8 +2,8 @@
 --
 -- Nothing here waits while it holds records: the host may drop the coroutine, or another may
 -- commit. So records are taken back before their schema is fetched, and then read again.
-local check = require "sediment.base.check"
 local claims = require "sediment.consumer.claims"
+local errors = require "sediment.base.errors"
 local records = require "sediment.format.records"
 
 local formatted = {}
@@ -31,7 +31,7 @@ end
 ---@return true?, string?, string?
 function formatted.resolve(formats, record, raised)
   if not raised then return formats:fetch(record) end
-  local _, problem, code = check.catch(error, raised, 0)
+  local _, problem, code = errors.catch(error, raised, 0)
   return nil, BAD_RECORD:format(record.topic, record.partition, record.offset, problem), code
 end
 

@@ -1,7 +1,9 @@
 -- The iterator of consumer:records. It reads ahead, but positions advance one record at a time, so
 -- a commit inside the loop covers only the records that the loop has returned.
 local core = require "sediment.core"
-local must = require("sediment.base.check").or_throw
+local errors = require "sediment.base.errors"
+
+local must = errors.must
 
 -- Only a fast loop reads ahead, so that a slow one notices a rebalance after each record.
 local AHEAD_MAX, WARM_UP, SLOW_MS = 500, 64, 10

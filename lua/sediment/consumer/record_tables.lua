@@ -1,7 +1,7 @@
 -- Turns records into tables. Lua 5.4 does that fastest in C. LuaJIT does it in compiled Lua, which
 -- reads a record buffer through the FFI.
 local core = require "sediment.core"
-local compiled = require "sediment.base.compiled"
+local compiled = require "sediment.topic.compiled"
 
 local record_tables = {
   --- fill(f, ...) calls `f`, which is core.fill (csrc/lua/bulk/poll.c).

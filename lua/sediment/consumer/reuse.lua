@@ -1,7 +1,7 @@
 -- consumer:records { reuse = true }: refills one record table. With a record, a local backend may
 -- grant a lease (csrc/lua/bulk/lease.c) for the following ones, which then need no table at all.
 -- Other records are copied from the tables of the ordinary iterator.
-local compiled = require "sediment.base.compiled"
+local compiled = require "sediment.topic.compiled"
 local iterator = require "sediment.consumer.iterator"
 
 local FIELDS = { "topic", "partition", "offset", "timestamp", "key", "value", "headers" }

@@ -1,6 +1,6 @@
 -- The formats whose records name or contain their schema: connect, debezium and registry.
 local Reader = require "sediment.changelog.reader"
-local check = require "sediment.base.check"
+local errors = require "sediment.base.errors"
 local lua_value = require "sediment.format.lua_value"
 local marks = require "sediment.base.json_marks"
 local registry = require "sediment.registry"
@@ -8,7 +8,7 @@ local reject = require("sediment.changelog.text").reject
 
 local described = {}
 
-local must = check.or_throw
+local must = errors.must
 local MIRROR = "; convert the topic with a row mirror (sediment copy --changelog)"
 local TRUNCATION = "the format debezium cannot apply a truncation"
 local PLACEHOLDER = "the event lacks the unchanged value of the column '%s'"

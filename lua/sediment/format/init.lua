@@ -4,6 +4,7 @@ local lazy = require "sediment.base.lazy"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
 local described = lazy.require "sediment.format.described"
+local errors = require "sediment.base.errors"
 local lua_value = lazy.require "sediment.format.lua_value"
 local writable = require "sediment.format.writable"
 
@@ -61,7 +62,7 @@ local JSON = { name = "json", text = checked_json, value = lazy.call(lua_value) 
 
 function JSON.encode(text)
   if not core.is_utf8(text) then return nil, "invalid JSON: it is not UTF-8" end
-  return check.catch(checked_json, text)
+  return errors.catch(checked_json, text)
 end
 
 ---@param part "key"|"value"
@@ -73,7 +74,7 @@ function format.new(part, name, store, on_gap)
   name = check.keyword(name)
   if name == "json" then return JSON end
   if name == "registry" and not store then
-    check.or_throw(nil, "the format registry needs a store, which has the schemas", "unsupported")
+    errors.fail("unsupported", "the format registry needs a store, which has the schemas")
   end
   if format.is_described(name) then return described[name](part, store, on_gap) end
   return (assert(writable.new(name)))

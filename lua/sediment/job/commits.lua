@@ -1,6 +1,8 @@
 -- When a run of job/runner.lua commits and ticks, and what it does before a commit. Failures are
 -- raised as error objects.
-local must = require("sediment.base.check").or_throw
+local errors = require "sediment.base.errors"
+
+local must = errors.must
 
 local commits = {}
 
@@ -18,7 +20,7 @@ function commits.call_hook(self, name, argument, consequence)
   local done, message, code = self.script:call(self.script[name], self.state, argument)
   if done then return end
   self.hook_failed = true
-  must(nil, message .. "\n  in " .. name .. (consequence or ""), code)
+  errors.fail(code, message .. "\n  in " .. name .. (consequence or ""))
 end
 
 --- The script may have changed its state or produced output since the last commit.

@@ -1,8 +1,10 @@
 -- A committer records how far a job has come. This one commits a consumer group's offsets, if the
 -- source has a group. checkpoint/ extends it to save the state too, and once.lua the output.
 -- Failures are raised as error objects.
+local errors = require "sediment.base.errors"
 local keyed = require "sediment.job.keyed"
-local must = require("sediment.base.check").or_throw
+
+local must = errors.must
 
 ---@class sediment.job.committer
 ---@field script table
@@ -47,7 +49,7 @@ function Committer:open()
   local group = self.source.group
   local known = group and must(self.options.store:group(group))
   if known and (known.members ~= 1 or known.members_estimated) then
-    must(nil, ("group '%s' has other members; stop them before using --from"):format(group), "busy")
+    errors.fail("busy", "group '%s' has other members; stop them before using --from", group)
   end
   must(self.source:seek(self.from))
   if known then self.host.on_moved(group, known.offsets) end

@@ -4,9 +4,9 @@
 --
 -- A letter that is too large would block the job for good. Its error message is shortened first,
 -- then the topic's limits are raised; the record itself is truncated only as a last resort.
-local dead_letter = require "sediment.base.dead_letter"
-local raise_limits = require "sediment.base.size_limits"
-local record_size = require "sediment.base.record_size"
+local dead_letter = require "sediment.metadata.dead_letter"
+local raise_limits = require "sediment.topic.size_limits"
+local record_size = require "sediment.topic.record_size"
 local unicode = require "sediment.base.unicode"
 
 local dead_letters = {}

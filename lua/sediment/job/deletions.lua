@@ -3,7 +3,7 @@
 -- written. Failures are raised as error objects.
 local history = require "sediment.job.history"
 local inputs = require "sediment.job.checkpoint.inputs"
-local job_commit = require "sediment.base.job_commit"
+local job_commit = require "sediment.metadata.job_commit"
 
 local deletions = {}
 

@@ -1,6 +1,8 @@
 -- Where a job's inputs end at one moment, and whether it has got there. Failures are raised as
 -- error objects.
-local must = require("sediment.base.check").or_throw
+local errors = require "sediment.base.errors"
+
+local must = errors.must
 
 local ends = {}
 

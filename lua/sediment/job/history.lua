@@ -1,7 +1,9 @@
 -- What an exactly-once job has read and written, and so whether a replay of its input would rebuild
 -- its state. It is plain data, which the checkpoint saves; the group's commits repeat its flags.
 -- Failures are raised as error objects.
-local must = require("sediment.base.check").or_throw
+local errors = require "sediment.base.errors"
+
+local must = errors.must
 
 local history = {}
 
@@ -42,17 +44,17 @@ history.stop = stop
 
 --- Raises because a replay has ended with the wrong state.
 ---@param reason string
-function history.reject(reason) must(nil, STOP:format(reason, ACCEPT), "policy") end
+function history.reject(reason) errors.fail("policy", STOP:format(reason, ACCEPT)) end
 
 --- Raises because a topic that holds some of the job's state is gone.
 ---@param reason string
-function history.reject_topic(reason) must(nil, STOP:format(reason, GO_ON), "policy") end
+function history.reject_topic(reason) errors.fail("policy", STOP:format(reason, GO_ON)) end
 
 --- Raises because the job may have written output for keys whose tombstones are gone.
 ---@param reason string
 ---@param can_rebuild boolean starting again gives the right output, so that is offered first
 function history.reject_gap(reason, can_rebuild)
-  must(nil, (can_rebuild and STOP_FOR_REBUILD or STOP):format(reason, SKIP), "policy")
+  errors.fail("policy", (can_rebuild and STOP_FOR_REBUILD or STOP):format(reason, SKIP))
 end
 
 ---@param tracked boolean
@@ -96,7 +98,7 @@ end
 function history.require_replay(commit)
   if commit.erased then
     local reason = "erase has removed its checkpoint, and its output may still hold an erased value"
-    must(nil, STOP:format(reason, REMOVE), "policy")
+    errors.fail("policy", STOP:format(reason, REMOVE))
   end
   local obstacle = history.obstacle(commit)
   stop(obstacle and "its state must be rebuilt, but " .. obstacle)

@@ -1,10 +1,11 @@
 -- Drives a run of job/runner.lua on the caller's thread, as `sediment run` does.
 local check = require "sediment.base.check"
+local errors = require "sediment.base.errors"
 local runner = require "sediment.job.runner"
 
 local loop = {}
 
-local must, catch = check.or_throw, check.catch
+local must, catch = errors.must, errors.catch
 
 local RESTART = "restart" -- the code of a transient failure that only a new run gets past
 
@@ -18,11 +19,11 @@ end
 
 local function recover(run, message, code)
   local host = run.host
-  if not host.will_retry(message) then must(nil, message, code) end
+  if not host.will_retry(message) then errors.fail(code, message) end
   local continues = run:recover()
-  if not (continues or can_restart(run)) then must(nil, message, code) end
+  if not (continues or can_restart(run)) then errors.fail(code, message) end
   host.sleep(host.retry:fail(message, code))
-  if not continues then must(nil, message, RESTART) end
+  if not continues then errors.fail(RESTART, message) end
 end
 
 local function step(run)
@@ -37,7 +38,7 @@ local function step(run)
   end
   if not host.should_stop() then return true end
   run:abandon()
-  return must(nil, "ended by a signal", "signal")
+  return errors.fail("signal", "ended by a signal")
 end
 
 local function to_end(run)

@@ -3,8 +3,10 @@
 -- its longest partition. Failures are raised as error objects.
 local bytes = require "sediment.base.bytes"
 local core = require "sediment.core"
+local errors = require "sediment.base.errors"
 local inputs = require "sediment.job.checkpoint.inputs"
-local must = require("sediment.base.check").or_throw
+
+local must = errors.must
 
 local marks = {}
 

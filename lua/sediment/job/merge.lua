@@ -5,9 +5,11 @@
 -- An empty queue may hide an older record: the merge reads until the partition is drained and, when
 -- following, holds the other records until `idle_ms` after it saw them in their logs.
 local core = require "sediment.core"
-local must = require("sediment.base.check").or_throw
-local catch = require("sediment.base.check").catch
-local record_size = require "sediment.base.record_size"
+local errors = require "sediment.base.errors"
+local record_size = require "sediment.topic.record_size"
+
+local must = errors.must
+local catch = errors.catch
 
 local TOTAL_BYTES, QUEUE_MIN, QUEUE_MAX = 32 * 1024 * 1024, 16 * 1024, 4 * 1024 * 1024
 local POLL_MAX = 500

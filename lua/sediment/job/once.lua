@@ -3,14 +3,14 @@
 -- The group's offsets say how far the output goes. If the checkpoint is older, or was discarded,
 -- the records before those offsets are replayed: they rebuild the state, and what the script writes
 -- is dropped. Failures are raised as error objects.
-local check = require "sediment.base.check"
 local Checkpoint = require "sediment.job.checkpoint"
 local coalescing = require "sediment.job.coalescing"
 local conditions = require "sediment.job.conditions"
 local deletions = require "sediment.job.deletions"
 local disk = require "sediment.job.disk"
+local errors = require "sediment.base.errors"
 local history = require "sediment.job.history"
-local job_commit = require "sediment.base.job_commit"
+local job_commit = require "sediment.metadata.job_commit"
 local lapses = require "sediment.job.lapses"
 local new_store = require "sediment.job.store"
 local Outbox = require "sediment.job.outbox"
@@ -21,7 +21,7 @@ local Replay = require "sediment.job.replay"
 local resume = require "sediment.job.checkpoint.resume"
 local Windows = require "sediment.job.window.set"
 
-local must = check.or_throw
+local must = errors.must
 
 -- Each commit saves the whole state, so a run first tries to fill its transactions.
 local FULL = 12 * 1024 * 1024
@@ -111,7 +111,7 @@ end
 local function check_topics(self, past)
   local marks, reason = self.own:check(past)
   if reason and not self.script.on_reset then history.reject_topic(reason) end
-  must(nil, reason, "resync")
+  if reason then errors.fail("resync", reason) end
   return marks
 end
 
@@ -254,7 +254,7 @@ end
 
 local function transact(self, body)
   local store = self.options.store
-  local done, message, code = check.catch(store.transaction, store, body, { sync = true })
+  local done, message, code = errors.catch(store.transaction, store, body, { sync = true })
   self.outbox.is_sending = false
   if message and code ~= "stale" then message = "the commit failed: " .. message end
   must(done or nil, message, code)
@@ -267,12 +267,12 @@ local function send(self, consumer, commits)
     if consumer then tx:commit_offsets(consumer, commits) end
   end)
   self.warn()
-  local _, message, code = check.catch(conditions.verify_committed, self.outbox)
+  local _, message, code = errors.catch(conditions.verify_committed, self.outbox)
   self.outbox:clear()
   self.is_tight = false
   self.length, self.bytes, self.full = 0, 0, math.max(self.full, self.least_full)
   disk.after_commit(self)
-  must(nil, message, code)
+  if message then errors.fail(code, message) end
 end
 
 --- Completes the commit of one partition.
@@ -305,9 +305,10 @@ end
 ---@param offsets table
 ---@param has_moved boolean
 function Once:save(offsets, has_moved)
-  must(nil, self.retry_at and "the output does not fit into one transaction", "too_large")
-  must(nil, self.outbox.failure, "script")
-  if self.host.will_retry then must(nil, self.outbox.lost_write, "script") end
+  if self.retry_at then errors.fail("too_large", "the output does not fit into one transaction") end
+  if self.outbox.failure then errors.fail("script", self.outbox.failure) end
+  local lost_write = self.host.will_retry and self.outbox.lost_write
+  if lost_write then errors.fail("script", lost_write) end
   lapses.report(self.outbox, self.notify)
   self.windows:note_activity()
   coalescing.apply(self.outbox)
@@ -378,8 +379,8 @@ function Once:recover(message, code)
   discard_output(self)
   -- A table of a deleted topic may fail before the commit has checked it.
   if TABLE_FAILURES[code] then
-    local _, reason, outcome = check.catch(check_topics, self)
-    if outcome == "policy" then must(nil, reason, outcome) end
+    local _, reason, outcome = errors.catch(check_topics, self)
+    if outcome == "policy" then errors.fail(outcome, reason) end
     if outcome == "resync" then message, code, size = reason, outcome, nil end
   end
   self.own.marks = {}

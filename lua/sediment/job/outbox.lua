@@ -8,6 +8,7 @@ local conditions = require "sediment.job.conditions"
 local core = require "sediment.core"
 local deadlines = require "sediment.table.deadlines"
 local deep_copy = require "sediment.base.deep_copy"
+local errors = require "sediment.base.errors"
 local reactions = require "sediment.job.reactions"
 local small_integers = require "sediment.base.small_integers"
 local transaction = require "sediment.transaction"
@@ -371,7 +372,7 @@ end
 function Outbox:send(tx)
   local writes, stamped, appenders, now = self.writes, {}, {}, self.now()
   self.is_sending = true
-  if self.entangled then check.or_throw(nil, ENTANGLED:format(self.entangled), "conflict") end
+  if self.entangled then errors.fail("conflict", ENTANGLED:format(self.entangled)) end
   conditions.verify(tx, self)
   for _, target in pairs(self.is_local and {} or self.targets) do
     -- A broker applies max.message.bytes to each batch.

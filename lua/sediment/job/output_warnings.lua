@@ -1,5 +1,5 @@
 -- Warns once about each output topic of an exactly-once job that is likely to be wrong.
-local check = require "sediment.base.check"
+local errors = require "sediment.base.errors"
 
 local output_warnings = {}
 
@@ -19,8 +19,8 @@ local SKEW = "warning: another writer has changed table '%s' after a transaction
 
 -- On a cluster, aborted transactions take up offsets too.
 local function has_records(topic, is_cluster)
-  for p = 0, check.or_throw(topic:partitions()) - 1 do
-    if check.or_throw(topic:latest(p)) > check.or_throw(topic:earliest(p)) then
+  for p = 0, errors.must(topic:partitions()) - 1 do
+    if errors.must(topic:latest(p)) > errors.must(topic:earliest(p)) then
       if not is_cluster then return true end
       local iterate, state = topic:records { partition = p }
       if iterate(state) then return true end
@@ -34,7 +34,7 @@ end
 ---@param is_cluster any
 ---@return boolean
 function output_warnings.may_have_records(topic, is_cluster)
-  return check.catch(has_records, topic, is_cluster) ~= false
+  return errors.catch(has_records, topic, is_cluster) ~= false
 end
 
 --- Returns a function to call before and after each transaction.

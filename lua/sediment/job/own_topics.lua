@@ -1,8 +1,10 @@
 -- The topics that an exactly-once job both reads and writes, and without a checkpoint all tables
 -- that it writes. They are part of its state, so each commit records a mark by which a recreated
 -- one is detected (marks.lua). Failures are raised as error objects.
-local must = require("sediment.base.check").or_throw
+local errors = require "sediment.base.errors"
 local topic_marks = require "sediment.job.marks"
+
+local must = errors.must
 
 local CHANGED = "topic '%s', which has some of the job's state, was deleted or recreated"
 

@@ -1,13 +1,14 @@
 -- Reads and writes the records that jobs keep about themselves in __sediment_jobs. Failures are
 -- raised as error objects.
 local check = require "sediment.base.check"
+local errors = require "sediment.base.errors"
 local internal_topics = require "sediment.job.internal_topics"
-local job_topic = require "sediment.base.job_topic"
+local job_topic = require "sediment.metadata.job_topic"
 local waits = require "sediment.local.waits"
 
 local records = {}
 
-local must = check.or_throw
+local must = errors.must
 
 --- Creates the topic if it is missing.
 ---@param store any

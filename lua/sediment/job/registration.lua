@@ -1,12 +1,12 @@
 -- Records which topics a job without a checkpoint has read and written. Its offsets can expire, or
 -- be deleted with its group or its input, and it must then not take the next run for its first.
 -- Failures are raised as error objects.
-local check = require "sediment.base.check"
-local job_topic = require "sediment.base.job_topic"
+local errors = require "sediment.base.errors"
+local job_topic = require "sediment.metadata.job_topic"
 local output_warnings = require "sediment.job.output_warnings"
 local records = require "sediment.job.records"
 
-local must = check.or_throw
+local must = errors.must
 
 local PREFIX = "topics/"
 local DENIED = "warning: without access to topic %s, the job cannot detect expired offsets: %s"
@@ -21,8 +21,9 @@ local Registration = {}
 Registration.__index = Registration
 
 local function if_permitted(self, f)
-  local _, message, code = check.catch(f)
-  if code ~= "unauthorized" and code ~= "policy" then return must(nil, message, code) end
+  local _, message, code = errors.catch(f)
+  if not code then return end
+  if code ~= "unauthorized" and code ~= "policy" then errors.fail(code, message) end
   self.topic = nil
   self.run.notify(DENIED:format(job_topic.NAME, message))
 end

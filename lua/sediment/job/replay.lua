@@ -1,9 +1,11 @@
 -- A replay rebuilds the state of an exactly-once job from the records before its group's offsets.
 -- It reads no other record, and its result is compared with the fingerprint in the group's commits.
 -- Failures are raised as error objects.
+local errors = require "sediment.base.errors"
 local history = require "sediment.job.history"
 local inputs = require "sediment.job.checkpoint.inputs"
-local must = require("sediment.base.check").or_throw
+
+local must = errors.must
 
 local DIFFERS = "a replay of its input has not rebuilt the state of its last commit"
 local CAUSES = "the state may depend on a hook, the time, a table, a failed record, " ..

@@ -1,10 +1,10 @@
 -- Decides whether a job without a checkpoint resumes from its group's commits, starts again, or
 -- must stop. Its tables are cleared unasked only if the log can rebuild them. Failures are raised
 -- as error objects.
+local errors = require "sediment.base.errors"
 local history = require "sediment.job.history"
 local inputs = require "sediment.job.checkpoint.inputs"
-local job_commit = require "sediment.base.job_commit"
-local must = require("sediment.base.check").or_throw
+local job_commit = require "sediment.metadata.job_commit"
 local resume = require "sediment.job.checkpoint.resume"
 
 local resumption = {}
@@ -31,7 +31,7 @@ local HAD_STATE = "its state is in a checkpoint, but the script now has checkpoi
 
 --- Raises because neither resuming nor starting again is safe.
 ---@param reason string
-function resumption.stop(reason) must(nil, STOP:format(reason), "policy") end
+function resumption.stop(reason) errors.fail("policy", STOP:format(reason)) end
 
 -- A topic that the script no longer reads keeps an older commit.
 local function newest_of(commits)
@@ -146,7 +146,7 @@ function resumption.load(run)
     -- Windows ignore tombstones, and a compacted log cannot rebuild their totals.
     local can_rebuild = reason:find "resync" and not (loss or run.windows.list[1])
     local stop = can_rebuild and STOP_FOR_REBUILD or STOP
-    must(nil, stop:format(reason .. ", and it has no on_reset"), "policy")
+    errors.fail("policy", stop:format(reason .. ", and it has no on_reset"))
   end
   if loss and not has_new_schema then
     resumption.stop(reason .. ", and the log cannot rebuild its tables: " .. loss)

@@ -3,7 +3,6 @@
 -- A commit covers only records that `on_record` has returned from, or that became dead letters.
 -- However a run ends, the next one resumes at the first record that was not handled.
 local Batch = require "sediment.table.batch"
-local check = require "sediment.base.check"
 local Checkpoint = require "sediment.job.checkpoint"
 local Committer = require "sediment.job.committer"
 local commits = require "sediment.job.commits"
@@ -11,6 +10,7 @@ local deep_copy = require "sediment.base.deep_copy"
 local disk = require "sediment.job.disk"
 local ends = require "sediment.job.ends"
 local Expiry = require "sediment.job.expiry"
+local errors = require "sediment.base.errors"
 local formats = require "sediment.job.formats"
 local internal_topics = require "sediment.job.internal_topics"
 local late_records = require "sediment.job.window.late"
@@ -27,7 +27,7 @@ local warn_of_growth = require "sediment.job.growth"
 
 local runner = {}
 
-local must, catch = check.or_throw, check.catch
+local must, catch = errors.must, errors.catch
 local call_hook, note_change, commit = commits.call_hook, commits.note_change, commits.commit
 
 local READ, FAST_READ = 500, 1000 -- records per read; a fast script gains from fewer reads
@@ -127,7 +127,8 @@ local function handle(self, span)
   local at, failure =
     self.call(buffer, first, last, self.script.handler, self.on_record, self.state, topic, p)
   self.calling = nil
-  must(nil, self.host.output_failure(), "io")
+  local output_failure = self.host.output_failure()
+  if output_failure then errors.fail("io", output_failure) end
   local is_sent, message, code
   if failure and self.committer:undo_record() then
     is_sent, message, code =
@@ -143,7 +144,7 @@ local function handle(self, span)
     self.progress:add_many(at - first, (buffer:measure(first, at - 1)))
   end
   self.record_failed = message ~= nil
-  must(nil, message, code)
+  if message then errors.fail(code, message) end
   self.stride = self.now() - began < STRIDE_MS and math.min(FAST_READ, 2 * self.stride) or 1
 end
 
@@ -194,7 +195,7 @@ local function read(self, wake_at)
   local ok, spans, message, code =
     pcall(catch, self.committer.read, self.committer, most, timeout_ms)
   self.has_lost_records = not ok or not spans and #self.source.buffer > 0
-  if not ok then must(nil, tostring(spans), "script") end -- `on_corrupt` has raised it.
+  if not ok then errors.fail("script", tostring(spans)) end -- `on_corrupt` has raised it.
   self.in_hand, self.span = must(spans, message, code), 1
   if self.windows then window_order.check(self.source, assert(spans)) end
   self.expiry:check_read(spans)
@@ -475,7 +476,7 @@ local function open_committer(self)
   return self
 end
 
---- Takes what `pcall(check.catch, ...)` has returned. After a failure it closes the run, and then
+--- Takes what `pcall(errors.catch, ...)` has returned. After a failure it closes the run, and then
 --- returns or raises that failure.
 ---@param ok boolean
 ---@param result any

@@ -1,6 +1,6 @@
 -- Checks the table that describes a job, and calls its functions.
 local check = require "sediment.base.check"
-local cluster_configs = require "sediment.base.cluster_configs"
+local cluster_configs = require "sediment.topic.cluster_configs"
 local core = require "sediment.core"
 local offsets = require "sediment.local.offsets"
 local records = require "sediment.format.records"

@@ -4,14 +4,14 @@
 local Once = require "sediment.job.once"
 local Registration = require "sediment.job.registration"
 local bytes = require "sediment.base.bytes"
-local check = require "sediment.base.check"
 local core = require "sediment.core"
+local errors = require "sediment.base.errors"
 local freshness = require "sediment.table.freshness"
 local resumption = require "sediment.job.resumption"
 local transient = require "sediment.base.transient"
 local waits = require "sediment.local.waits"
 
-local must = check.or_throw
+local must = errors.must
 
 local INTERVAL_MS = 100 -- Each commit syncs, and coalescing gains from larger ones.
 local FULL = 1024 * 1024 -- The writes take about five times as much memory.

@@ -4,6 +4,7 @@ local Members = require "sediment.job.members"
 local Uncommitted = require "sediment.table.uncommitted"
 local access = require "sediment.table.access"
 local check = require "sediment.base.check"
+local errors = require "sediment.base.errors"
 local index_keys = require "sediment.table.index_keys"
 local table_index = require "sediment.table.index"
 local winner = require "sediment.job.winner"
@@ -59,7 +60,7 @@ local function follow_commit(self)
   forget(self)
   local is_current = self.target.updated == state
   local is_callback = state:is_inside()
-  if not (is_current or is_callback or state.time) then check.or_throw(state.read_on(state)) end
+  if not (is_current or is_callback or state.time) then errors.must(state.read_on(state)) end
   self.touched = self.target.touched
 end
 

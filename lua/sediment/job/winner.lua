@@ -2,8 +2,9 @@
 -- append can lose to a record in another partition (table/versions.lua).
 local check = require "sediment.base.check"
 local deadlines = require "sediment.table.deadlines"
+local errors = require "sediment.base.errors"
 local lookahead = require "sediment.table.memory.lookahead"
-local partitioner = require "sediment.base.partitioner"
+local partitioner = require "sediment.topic.partitioner"
 local placement = require "sediment.table.placement"
 local versions = require "sediment.table.versions"
 
@@ -34,7 +35,7 @@ end
 local function uncover(state, key, version)
   if not version.value then return {} end
   local text, headers, code = lookahead.fetch(state, key, version.partition, version.offset)
-  if text == nil then check.or_throw(nil, headers, code) end
+  if text == nil then errors.fail(code, headers) end
   local options = { timestamp = version.timestamp, headers = text and headers or nil }
   local deadline = deadlines.of(options, 0)
   return { text = text or nil, options = options, headers = options.headers, deadline = deadline }

@@ -3,7 +3,7 @@
 local Scheduler = require "sediment.scheduler"
 local core = require "sediment.kafka.core"
 local check = require "sediment.base.check"
-local pending = require "sediment.base.pending"
+local pending = require "sediment.topic.pending"
 local sheets = require "sediment.kafka.sheets"
 
 local async = {}

@@ -1,7 +1,9 @@
 -- Stands in for a consumer in tx:commit_offsets on a cluster. It does not join the group, because a
 -- killed member would block the next run until its session expires.
 local core = require "sediment.kafka.core"
-local must = require("sediment.base.check").or_throw
+local errors = require "sediment.base.errors"
+
+local must = errors.must
 
 local METADATA_MAX = 4096
 

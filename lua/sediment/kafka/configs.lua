@@ -1,7 +1,7 @@
 -- Topic configs of a cluster. Those that a topic here has as well are read by the same rules, units and all; Kafka has some more.
 local core = require "sediment.core"
 local check = require "sediment.base.check"
-local cluster_configs = require "sediment.base.cluster_configs"
+local cluster_configs = require "sediment.topic.cluster_configs"
 
 local configs = {}
 

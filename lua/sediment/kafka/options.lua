@@ -2,7 +2,7 @@
 local address = require "sediment.base.address"
 local core = require "sediment.core"
 local check = require "sediment.base.check"
-local cluster_configs = require "sediment.base.cluster_configs"
+local cluster_configs = require "sediment.topic.cluster_configs"
 local kafka_core = require "sediment.kafka.core"
 
 local options = {}

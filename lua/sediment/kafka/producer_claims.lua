@@ -4,8 +4,8 @@
 -- producer for it. A client that is replaced after a fatal error, a hang or an overdue transaction
 -- takes the id over too. So a store records a claim after its first transaction, and takes the id
 -- again only if that is the last.
-local check = require "sediment.base.check"
 local core = require "sediment.kafka.core"
+local errors = require "sediment.base.errors"
 local internal_topics = require "sediment.kafka.internal_topics"
 local objects = require "sediment.kafka.objects"
 local transient = require "sediment.base.transient"
@@ -31,7 +31,7 @@ end
 
 -- Even a claim that was aborted shows that its producer had the id.
 local function has_successor(store, id, offset)
-  local topic = check.or_throw(store:topic(TOPIC))
+  local topic = errors.must(store:topic(TOPIC))
   local last
   for at, key in topic:records { partition = 0, isolation = "uncommitted" } do
     if key == id then last = at end
@@ -61,7 +61,9 @@ local function transact(store, id, records, offsets)
   end
   if code ~= "resync" then return written, message, code, is_unknown end
   local is_taken
-  if life.claim then is_taken, message, code = check.catch(has_successor, store, id, life.claim) end
+  if life.claim then
+    is_taken, message, code = errors.catch(has_successor, store, id, life.claim)
+  end
   if is_taken == false then return core.transact(store, id, records, offsets, ALWAYS) end
   if transient.is_outage(code) then return nil, NOT_COMMITTED .. message, code end
   life.fenced = is_taken and TAKEN or UNKNOWN

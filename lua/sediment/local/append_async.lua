@@ -3,7 +3,7 @@
 local Scheduler = require "sediment.scheduler"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
-local pending = require "sediment.base.pending"
+local pending = require "sediment.topic.pending"
 local waits = require "sediment.local.waits"
 
 local async = {}

@@ -10,7 +10,7 @@ local check = require "sediment.base.check"
 local group = lazy.require "sediment.local.group"
 local job_status = lazy.require "sediment.local.job_status"
 local offsets = lazy.require "sediment.local.offsets"
-local retention_groups = require "sediment.base.retention_groups"
+local retention_groups = require "sediment.topic.retention_groups"
 
 local groups = {}
 

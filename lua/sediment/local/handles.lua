@@ -4,10 +4,10 @@
 -- A handle that was created before the host forked only remembers its arguments. Each worker opens
 -- it on first use.
 local append_queue = require "sediment.scheduler.append_queue"
-local check = require "sediment.base.check"
 local closed = require "sediment.base.closed"
 local core = require "sediment.core"
-local deferred = require "sediment.base.deferred"
+local deferred = require "sediment.topic.deferred"
+local errors = require "sediment.base.errors"
 local queue_holds = require "sediment.local.queue_holds"
 local tasks = require "sediment.scheduler.tasks"
 
@@ -85,7 +85,7 @@ function handles.forward(row, plain)
     if waits and not tasks.await_topics(self.scheduler, core.life(object)) then
       object, message, code = closed()
     end
-    if not object and row.is_iterator then check.or_throw(nil, message, code) end
+    if not object and row.is_iterator then errors.fail(code, message) end
     if not object then return nil, message, code end
     if row.takes_handle then
       local first, second = ...

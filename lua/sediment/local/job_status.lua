@@ -1,9 +1,9 @@
 -- The status that store:job publishes for other processes. docs/format.md specifies its records.
 local Scheduler = require "sediment.scheduler"
 local core = require "sediment.core"
-local job_topic = require "sediment.base.job_topic"
+local job_topic = require "sediment.metadata.job_topic"
 local open_table = require "sediment.local.table"
-local status_text = require "sediment.base.status_text"
+local status_text = require "sediment.metadata.status_text"
 local tasks = require "sediment.scheduler.tasks"
 local waits = require "sediment.local.waits"
 

@@ -5,8 +5,8 @@ local lazy = require "sediment.base.lazy"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
 local offsets = lazy.require "sediment.local.offsets"
-local queue_commit = require "sediment.base.queue_commit"
-local retention_groups = require "sediment.base.retention_groups"
+local queue_commit = require "sediment.metadata.queue_commit"
+local retention_groups = require "sediment.topic.retention_groups"
 
 local queue_holds = {}
 

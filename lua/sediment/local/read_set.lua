@@ -5,7 +5,7 @@
 -- values needs no check.
 local IGNORED = require("sediment.table.deadlines").IGNORED
 local core = require "sediment.core"
-local partitioner = require "sediment.base.partitioner"
+local partitioner = require "sediment.topic.partitioner"
 local steps = require "sediment.table.shared.steps"
 local write = require "sediment.table.write"
 

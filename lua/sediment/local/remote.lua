@@ -3,6 +3,7 @@
 local check = require "sediment.base.check"
 local closed = require "sediment.base.closed"
 local core = require "sediment.core"
+local errors = require "sediment.base.errors"
 
 local remote = {}
 
@@ -62,12 +63,12 @@ end
 -- The C method and its iterator return false for would_block.
 local function wrap_iterator(topic, options, read, ...)
   if not core.life(topic).scheduler then return read, ... end
-  if not read and check.or_throw(pause(topic)) then return remote.records(topic, options) end
+  if not read and errors.must(pause(topic)) then return remote.records(topic, options) end
   local function iterate()
     local offset, key, value, timestamp, headers = read()
     if offset then return offset, key, value, timestamp, headers end
     if offset == nil then return nil end
-    check.or_throw(pause(topic))
+    errors.must(pause(topic))
     return iterate()
   end
   return iterate, ...

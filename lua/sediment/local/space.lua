@@ -3,7 +3,7 @@
 -- removes them. On a full disk they borrow the work share of the reserve (csrc/log/reserve.h).
 local Scheduler = require "sediment.scheduler"
 local core = require "sediment.core"
-local retention_groups = require "sediment.base.retention_groups"
+local retention_groups = require "sediment.topic.retention_groups"
 local tasks = require "sediment.scheduler.tasks"
 
 local space = {}

@@ -2,7 +2,7 @@
 local Scheduler = require "sediment.scheduler"
 local append_queue = require "sediment.scheduler.append_queue"
 local check = require "sediment.base.check"
-local compiled = require "sediment.base.compiled"
+local compiled = require "sediment.topic.compiled"
 local core = require "sediment.core"
 local direct = require "sediment.table.shared.direct"
 local first_use = require "sediment.local.first_use"

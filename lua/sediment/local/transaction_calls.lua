@@ -1,6 +1,6 @@
 -- The calls that every transaction makes on its buffer. On LuaJIT the usual cases go through the
 -- FFI, because each call of an ordinary C function ends a trace.
-local compiled = require "sediment.base.compiled"
+local compiled = require "sediment.topic.compiled"
 local core = require "sediment.core"
 
 local add = core.transaction_add

@@ -6,7 +6,7 @@ local closing = require "sediment.local.closing"
 local core = require "sediment.core"
 local first_use = require "sediment.local.first_use"
 local follow = require "sediment.scheduler.follow"
-local pending = require "sediment.base.pending"
+local pending = require "sediment.topic.pending"
 
 local waits = {}
 

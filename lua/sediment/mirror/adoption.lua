@@ -2,18 +2,17 @@
 -- one side from the other. Failures are raised as error objects.
 local Journal = require "sediment.mirror.plain.journal"
 local Partition = require "sediment.mirror.plain.partition"
-local call = require "sediment.admin.call"
-local check = require "sediment.base.check"
 local core = require "sediment.core"
 local ends = require "sediment.mirror.ends"
+local errors = require "sediment.base.errors"
 local origins = require "sediment.mirror.origins"
 local progress = require "sediment.mirror.progress"
 local reader = require "sediment.mirror.reader"
-local record_size = require "sediment.base.record_size"
+local record_size = require "sediment.topic.record_size"
 
 local adoption = {}
 
-local must = call.must
+local must = errors.must
 
 local SESSION_MS = 6000
 local REPEATED = "the mirror cannot continue from the copy in topic '%s' (%s); if that is a copy "
@@ -92,7 +91,7 @@ function adoption.continue_copy(session, state)
   if log.is_cluster then ends.without_zero(from, function() end) end
   log.session_ms, log.waits = SESSION_MS, function() end
   local journal = must(Journal.open(log))
-  local done, message, code = check.catch(adopt_places, session, state, journal, from)
+  local done, message, code = errors.catch(adopt_places, session, state, journal, from)
   journal:close()
   local is_mismatch = code == "exists" or code == "offset_out_of_range"
   if is_mismatch and session.target.source_id then
@@ -131,7 +130,7 @@ function adoption.skip_seed(session, state)
   local source = session.source
   local way_back, id = origins.way_back(source, session.target)
   if way_back and id == "" and way_back.records > 0 then
-    call.fail("exists", UNMARKED, source.log.name)
+    errors.fail("exists", UNMARKED, source.log.name)
   end
   for p, offset in pairs(way_back and progress.copied(way_back) or {}) do
     local place = state.places[p] or { position = 0 }

@@ -5,12 +5,12 @@
 -- The progress commits with the records, before their offsets are known. So it has the least offset
 -- that the last one can get, which is exact unless others write too.
 local Chunk = require "sediment.mirror.chunk"
-local call = require "sediment.admin.call"
 local core = require "sediment.core"
+local errors = require "sediment.base.errors"
 local landmark = require "sediment.mirror.landmark"
-local record_size = require "sediment.base.record_size"
+local record_size = require "sediment.topic.record_size"
 
-local digest_of, must = landmark.digest, call.must
+local digest_of, must = landmark.digest, errors.must
 
 local ASK_MS, FIRST_MS, GROWTH = 1000, 5000, 32
 local CHANGED = "topic '%s' of the target has changed"
@@ -39,7 +39,7 @@ end
 
 local function note_end(self, p, log_end)
   if log_end < (self.ends[p] or 0) then
-    call.fail("resync", CHANGED, self.target.name)
+    errors.fail("resync", CHANGED, self.target.name)
   end
   self.ends[p] = log_end
 end
@@ -80,7 +80,7 @@ local function check_landmark(self, state)
   self.has_moved, self.due_ms = false, now + landmark.interval_ms(text)
   -- If it was only cleaned away, the next session finds a later record to take its place.
   if not landmark.is_there(self.target, text) then
-    call.fail("resync", CHANGED, self.target.name)
+    errors.fail("resync", CHANGED, self.target.name)
   end
 end
 

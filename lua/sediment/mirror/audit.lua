@@ -4,8 +4,10 @@
 -- Two writes of a key have crossed if the source has the echo last, and the target this mirror's
 -- record. Timestamps only say where to look, so the sites' clocks need not agree.
 local core = require "sediment.core"
-local must = require("sediment.base.check").or_throw
-local record_size = require "sediment.base.record_size"
+local errors = require "sediment.base.errors"
+local record_size = require "sediment.topic.record_size"
+
+local must = errors.must
 
 local PAUSE_MS, PAUSE_FACTOR, MOST_ECHOES = 2000, 10, 20000
 local CROSSED = "the sites differ: both have written %d keys before they received the other's "

@@ -1,7 +1,9 @@
 -- The records of one transaction of a mirror, outside the Lua heap.
 local core = require "sediment.core"
-local must = require("sediment.base.check").or_throw
-local source_header = require "sediment.base.source_header"
+local errors = require "sediment.base.errors"
+local source_header = require "sediment.metadata.source_header"
+
+local must = errors.must
 
 ---@class sediment.mirror.chunk
 ---@field buffer any

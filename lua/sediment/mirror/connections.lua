@@ -3,14 +3,14 @@
 local Scheduler = require "sediment.scheduler"
 local Target = require "sediment.mirror.target"
 local address = require "sediment.base.address"
-local call = require "sediment.admin.call"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
+local errors = require "sediment.base.errors"
 local guard = require "sediment.scheduler.guard"
 local new_open = require "sediment.api.open"
 local tasks = require "sediment.scheduler.tasks"
 
-local must, plain_open = call.must, new_open()
+local must, plain_open = errors.must, new_open()
 
 local TIMEOUT_MS, TRANSFER_MS, LONGEST_MS = 10000, 30000, 240000
 -- The transaction of a machine that has failed hides later records from readers until it times out.
@@ -140,7 +140,8 @@ function Connections:target()
   if address.is_cluster(job.target.path) or lock(self, "target", store, target_lock(job)) then
     return store
   end
-  call.fail("busy", "another mirror with the same source id writes to topic '%s'", job.target_topic)
+  errors.fail("busy", "another mirror with the same source id writes to topic '%s'",
+    job.target_topic)
 end
 
 local function close(self, role)

@@ -2,16 +2,16 @@
 -- keys whose tombstones were missed, and sends the source again if values differ.
 -- Failures are raised as error objects.
 local Chunk = require "sediment.mirror.chunk"
-local call = require "sediment.admin.call"
 local core = require "sediment.core"
 local differences = require "sediment.mirror.differences"
+local errors = require "sediment.base.errors"
 local origins = require "sediment.mirror.origins"
 local resume = require "sediment.mirror.resume"
 local suspect = require "sediment.mirror.suspect"
 
 local convergence = {}
 
-local must = call.must
+local must = errors.must
 
 local TOMBSTONES, TOMBSTONE_BYTES = 5000, 256 * 1024
 -- A recreated source gets time to be filled again before the keys that it lacks are deleted.

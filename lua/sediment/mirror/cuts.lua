@@ -1,7 +1,9 @@
 -- Chooses the offsets up to which a pass reads a cluster, so that it splits no transaction.
 -- Failures are raised as error objects.
 local core = require "sediment.core"
-local must = require("sediment.base.check").or_throw
+local errors = require "sediment.base.errors"
+
+local must = errors.must
 
 local BOUNDARY_MS, HOLD_MS = 20, 10000
 

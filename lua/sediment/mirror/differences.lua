@@ -1,8 +1,10 @@
 -- Compares a partition's source and target by the latest record of each key, which compaction does
 -- not change. It needs memory for the keys. Failures are raised as error objects.
 local core = require "sediment.core"
-local must = require("sediment.base.check").or_throw
-local record_size = require "sediment.base.record_size"
+local errors = require "sediment.base.errors"
+local record_size = require "sediment.topic.record_size"
+
+local must = errors.must
 
 local differences = {}
 

@@ -4,10 +4,12 @@
 -- A topic id does not identify a local store, because machines are cloned from images. So a local
 -- target is recognized by the statuses of mirrors, which are written before their first records.
 -- A cluster is recognized by the progress of the mirrors that write to the source.
+local errors = require "sediment.base.errors"
 local mirror_status = require "sediment.admin.mirror_status"
-local must = require("sediment.base.check").or_throw
 local origins = require "sediment.mirror.origins"
 local reader = require "sediment.mirror.reader"
+
+local must = errors.must
 
 ---@class sediment.mirror.echoes
 ---@field source sediment.mirror.source

@@ -15,15 +15,17 @@
 --   close()
 local address = require "sediment.base.address"
 local check = require "sediment.base.check"
-local cluster_configs = require "sediment.base.cluster_configs"
+local cluster_configs = require "sediment.topic.cluster_configs"
 local core = require "sediment.core"
+local errors = require "sediment.base.errors"
 local hex = require("sediment.base.bytes").hex
 local inheritance = require "sediment.mirror.inheritance"
 local local_api = require "sediment.api.local"
-local must = check.or_throw
 local numbers = require "sediment.base.numbers"
 local plain_open = require "sediment.api.open"()
 local tasks = require "sediment.scheduler.tasks"
+
+local must = errors.must
 
 local ends = {}
 

@@ -8,10 +8,10 @@ local Session = require "sediment.mirror.session"
 local Source = require "sediment.mirror.source"
 local Target = require "sediment.mirror.target"
 local Warnings = require "sediment.mirror.warnings"
-local call = require "sediment.admin.call"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
-local idle_polls = require "sediment.base.idle_polls"
+local errors = require "sediment.base.errors"
+local idle_polls = require "sediment.topic.idle_polls"
 local progress = require "sediment.mirror.progress"
 
 local KIB, MIB = 1024, 1024 * 1024
@@ -76,7 +76,7 @@ function Engine.new(job, scheduler)
   local self = setmetatable({
     warnings = Warnings.new(),
     job = job, scheduler = scheduler, connections = Connections.new(job, scheduler),
-    token = call.must(core.random_id()), notices = {}, passes = 0, completed = 0, failures = 0,
+    token = errors.must(core.random_id()), notices = {}, passes = 0, completed = 0, failures = 0,
     began_ms = 0, chunk_bytes = MIB, reported_ms = -HEARTBEAT_MS,
     stats = { name = job.name, state = "standby", records = 0, errors = 0, lost = 0, rejected = 0 },
   }, Engine)
@@ -98,7 +98,7 @@ local function session_fields(self)
     if not pacer then return end
     pacer(bytes)
     if self.is_stopping or scheduler:stopping() then
-      call.fail("closed", "the mirror was closed")
+      errors.fail("closed", "the mirror was closed")
     end
   end
   return fields
@@ -122,7 +122,7 @@ local function open_session(self)
   local is_same = source.is_cluster and target.is_cluster and job.topic == job.target_topic
     and source.id == Source.cluster_id(target.store) or source.id == target.log:id()
     and core.real_path(job.source.path) == core.real_path(job.target.path)
-  if is_same then call.fail("usage", "the source and the target are the same topic") end
+  if is_same then errors.fail("usage", "the source and the target are the same topic") end
   -- A broker applies max.message.bytes to whole batches.
   local limit = target.is_cluster and math.max(1, target.config["max.message.bytes"]) or BATCH_BYTES
   if limit < (connections.batch_size or BATCH_BYTES) then
@@ -132,7 +132,7 @@ local function open_session(self)
   end
   if self.owned then self.owned = target.ledger:check_owner(self.token, self.owned) end
   self.is_fenced = self.owned == false
-  if self.is_fenced then call.fail("fenced", TAKEN_OVER, target.name) end
+  if self.is_fenced then errors.fail("fenced", TAKEN_OVER, target.name) end
   self.owned = target.ledger:claim(self.token)
   fields.source, fields.target = source, target
   return Session.new(fields)
@@ -147,7 +147,8 @@ local function lead(self)
   if self.is_leader then return true end
   local last = reporter and reporter:read()
   if not is_leader and last and last.peer ~= reporter.peer then
-    call.fail("busy", "a mirror of this name is running with another store or topic, %s", last.peer)
+    errors.fail("busy", "a mirror of this name is running with another store or topic, %s",
+      last.peer)
   end
   for _, name in ipairs(CARRIED) do stats[name] = (last or stats)[name] end
   -- Release 0.3.0 has saved a relative path if the directory was missing.

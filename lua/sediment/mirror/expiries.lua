@@ -2,8 +2,10 @@
 -- have no mark, but their timestamp is the deadline of an earlier value.
 -- Failures are raised as error objects.
 local core = require "sediment.core"
-local must = require("sediment.base.check").or_throw
-local record_size = require "sediment.base.record_size"
+local errors = require "sediment.base.errors"
+local record_size = require "sediment.topic.record_size"
+
+local must = errors.must
 
 local expiries = {}
 

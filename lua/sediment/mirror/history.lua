@@ -1,8 +1,8 @@
 -- Searches __sediment_mirrors, which all mirrors of a target write to, and reads no part twice.
 -- Failures are raised as error objects.
-local call = require "sediment.admin.call"
+local errors = require "sediment.base.errors"
 
-local must = call.must
+local must = errors.must
 
 -- Compaction leaves few records in the older offsets, so the windows grow steeply.
 local FIRST_WINDOW, GROWTH = 256, 64
@@ -46,7 +46,7 @@ function History.scan(topic, from, to, visit)
   end
   local position = reader:position()
   reader:close()
-  must(nil, key, value)
+  if key then errors.fail(value, key) end
   return position
 end
 
@@ -60,7 +60,7 @@ local function read_window(self, from)
       visit(key, value)
     end
   elseif History.scan(self.topic, from, to, visit) < to then
-    call.fail("busy", HIDDEN)
+    errors.fail("busy", HIDDEN)
   end
   for key, value in pairs(found) do
     if self.values[key] == nil then self.values[key] = value end

@@ -2,7 +2,9 @@
 -- shows that the topic was deleted even if other sources have filled it again beyond that offset.
 -- Failures are raised as error objects.
 local core = require "sediment.core"
-local must = require("sediment.base.check").or_throw
+local errors = require "sediment.base.errors"
+
+local must = errors.must
 
 local landmark = {}
 

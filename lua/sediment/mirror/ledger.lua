@@ -5,10 +5,10 @@
 -- predecessor and ends that one's transaction, so the progress before the claim is final.
 local Chunk = require "sediment.mirror.chunk"
 local History = require "sediment.mirror.history"
-local call = require "sediment.admin.call"
 local core = require "sediment.core"
+local errors = require "sediment.base.errors"
 
-local must = call.must
+local must = errors.must
 
 local MIB = 1024 * 1024
 local SEGMENT_BYTES = 4 * MIB -- of a local topic, and of those that release 0.3.0 has created
@@ -55,7 +55,7 @@ function Ledger.open(target)
   local topic = target:open_or_create(NAME, config)
   local described = must(topic:describe())
   if described["cleanup.policy"].value ~= "compact" then
-    call.fail("policy", "topic '%s' of the target needs cleanup.policy=compact", NAME)
+    errors.fail("policy", "topic '%s' of the target needs cleanup.policy=compact", NAME)
   end
   if target.is_cluster then keep_small(topic, described) end
   return setmetatable({ target = target, topic = topic }, Ledger)
@@ -110,7 +110,7 @@ function Ledger:check_owner(token, owned)
     local hidden = { partition = 0, from = stable, to = to, isolation = "uncommitted" }
     for _, key, value in topic:records(hidden) do visit(key, value) end
   end
-  if is_taken then call.fail("busy", UNDECIDED, self.target.name) end
+  if is_taken then errors.fail("busy", UNDECIDED, self.target.name) end
   return stable - 1
 end
 

@@ -1,6 +1,6 @@
 -- What a mirror does with a record that it cannot deliver. Failures are raised as error objects.
 local Chunk = require "sediment.mirror.chunk"
-local compose_letter = require("sediment.base.dead_letter").compose
+local compose_letter = require("sediment.metadata.dead_letter").compose
 
 local letters = {}
 

@@ -2,15 +2,14 @@
 -- Failures are raised as error objects.
 local Source = require "sediment.mirror.source"
 local Target = require "sediment.mirror.target"
-local call = require "sediment.admin.call"
-local check = require "sediment.base.check"
+local errors = require "sediment.base.errors"
 local group_status = require "sediment.admin.group_status"
 local mirror_status = require "sediment.admin.mirror_status"
 local progress = require "sediment.mirror.progress"
 
 local origins = {}
 
-local must = call.must
+local must = errors.must
 
 --- Returns the statuses of a local topic's mirrors by source id.
 ---@param log table an end; see ends.lua
@@ -47,7 +46,7 @@ end
 ---@param log table an end; see ends.lua
 ---@return table<string, sediment.mirror.progress>
 function origins.writers(log)
-  local states, message, code = check.catch(read_ledger, log)
+  local states, message, code = errors.catch(read_ledger, log)
   -- A mirror needs no permission for its source's ledger.
   return code == "unauthorized" and {} or must(states, message, code)
 end

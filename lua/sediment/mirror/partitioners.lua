@@ -1,9 +1,9 @@
 -- Finds out which partitioners a mirror's two sides use. A cluster has no such config, so its keys
 -- must show it. Failures are raised as error objects.
-local call = require "sediment.admin.call"
+local errors = require "sediment.base.errors"
 local partitioning = require "sediment.admin.partitioning"
 
-local must = call.must
+local must = errors.must
 
 local KEYS, RECORDS, GROWTH = 256, 5000, 1.25
 

@@ -3,10 +3,12 @@
 -- A cluster's ledger is a download, and no ledger shows what other mirrors forward. So a *probe*
 -- reads a few of the target's records from the time of one that was sent.
 local core = require "sediment.core"
-local must = require("sediment.base.check").or_throw
+local errors = require "sediment.base.errors"
 local origins = require "sediment.mirror.origins"
-local record_size = require "sediment.base.record_size"
-local source_header = require "sediment.base.source_header"
+local record_size = require "sediment.topic.record_size"
+local source_header = require "sediment.metadata.source_header"
+
+local must = errors.must
 
 local PROBE_MS, PROBE_BYTES = 60000, 256 * 1024
 local LOOP = "the source has records with this mirror's own source id '%s': two mirrors share the "

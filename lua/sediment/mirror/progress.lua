@@ -1,6 +1,6 @@
 -- How far a mirror is. It commits this with its records, as a record of the target's topic
 -- __sediment_mirrors, which is compacted and therefore never expires. See docs/format.md.
-local call = require "sediment.admin.call"
+local errors = require "sediment.base.errors"
 
 local progress = {}
 
@@ -105,7 +105,7 @@ function progress.decode(text)
     is_whole = is_whole and place.position and place.checked and place.read_ms
     state.places[p], p = place, p + 1
   end
-  if not is_whole then call.fail("corrupt", UNREADABLE) end
+  if not is_whole then errors.fail("corrupt", UNREADABLE) end
   return state
 end
 

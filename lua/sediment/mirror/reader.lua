@@ -1,9 +1,11 @@
 -- Reads one partition of either end of a copy or a mirror (ends.lua). Failures are raised as error
 -- objects.
 local core = require "sediment.core"
-local must = require("sediment.base.check").or_throw
+local errors = require "sediment.base.errors"
 local remote = require "sediment.local.remote"
 local waits = require "sediment.local.waits"
+
+local must = errors.must
 
 local reader = {}
 

@@ -2,9 +2,11 @@
 -- relays those of a local store. Reading it is a download, so the local target is asked first.
 -- Failures are raised as error objects.
 local core = require "sediment.core"
-local must = require("sediment.base.check").or_throw
-local record_size = require "sediment.base.record_size"
-local source_header = require "sediment.base.source_header"
+local errors = require "sediment.base.errors"
+local record_size = require "sediment.topic.record_size"
+local source_header = require "sediment.metadata.source_header"
+
+local must = errors.must
 
 local relayed = {}
 

@@ -1,13 +1,13 @@
 -- Publishes a mirror's status in a local store, for its metrics. In the source, the same commits
 -- are the mirror's position, which `retention.groups` waits for.
-local call = require "sediment.admin.call"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
+local errors = require "sediment.base.errors"
 local hex = require("sediment.base.bytes").hex
 local mirror_status = require "sediment.admin.mirror_status"
 local offsets = require "sediment.local.offsets"
 
-local must = call.must
+local must = errors.must
 
 ---@class sediment.mirror.reporter
 ---@field store any
@@ -44,7 +44,8 @@ function Reporter:read()
   local commit = topic and must(self.commits:get(self.topic, 0, core.topic_id(topic)))
   local status = commit and mirror_status.decode(commit.metadata)
   if commit and not status then
-    call.fail("exists", "group '%s' belongs to consumers; give the mirror another name", self.group)
+    errors.fail("exists", "group '%s' belongs to consumers; give the mirror another name",
+      self.group)
   end
   return status
 end

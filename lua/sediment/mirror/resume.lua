@@ -2,8 +2,8 @@
 -- Failures are raised as error objects.
 local Target = require "sediment.mirror.target"
 local adoption = require "sediment.mirror.adoption"
-local call = require "sediment.admin.call"
 local core = require "sediment.core"
+local errors = require "sediment.base.errors"
 local landmark = require "sediment.mirror.landmark"
 local mirror_status = require "sediment.admin.mirror_status"
 local origins = require "sediment.mirror.origins"
@@ -13,7 +13,7 @@ local upgrade = require "sediment.mirror.upgrade"
 
 local resume = {}
 
-local must = call.must
+local must = errors.must
 
 local NOT_EMPTY = "topic '%s' of the target has records that were not mirrored there: "
   .. "mirror to an empty topic, or give each source an id"
@@ -178,20 +178,20 @@ local function earlier_progress(session, state)
   local earlier = text and progress.decode(text)
   if not earlier or earlier.target_id ~= state.target_id then return nil end
   if is_table(session) then return session.warn("id", SHARED_ID) end
-  if judge(session, earlier) == "rewound" then call.fail("exists", REWOUND, source.log.name) end
+  if judge(session, earlier) == "rewound" then errors.fail("exists", REWOUND, source.log.name) end
   earlier.records, earlier.lost, earlier.rejected = state.records, state.lost, state.rejected
   return earlier
 end
 
 local function after_replacement(session, state, verdict)
   local source = session.source
-  if verdict == "rewound" and session.rows then call.fail("exists", OUTRUN, source.log.name) end
+  if verdict == "rewound" and session.rows then errors.fail("exists", OUTRUN, source.log.name) end
   if verdict == "rewound" and not source.is_compacted then
-    call.fail("exists", REWOUND, source.log.name)
+    errors.fail("exists", REWOUND, source.log.name)
   end
   local is_elsewhere = source.is_cluster or state.path ~= path_of(source)
   if session.rows and source.id ~= state.id and is_elsewhere then
-    call.fail("exists", OTHER_SHARD, session.target.name)
+    errors.fail("exists", OTHER_SHARD, session.target.name)
   end
   local earlier = earlier_progress(session, state)
   if earlier then return earlier end
@@ -261,9 +261,9 @@ end
 local function first_progress(session, old)
   local target, state = session.target, from_start(session, old)
   if target:is_empty() then return state end
-  if is_taken(session) then call.fail("exists", TAKEN, target.name) end
+  if is_taken(session) then errors.fail("exists", TAKEN, target.name) end
   if not session.rows and adoption.continue_copy(session, state) then return state, true end
-  if not target.source_id then call.fail("exists", NOT_EMPTY, target.name) end
+  if not target.source_id then errors.fail("exists", NOT_EMPTY, target.name) end
   if session.rows then
     local path = not old and former_path(session)
     if path then session.warn("renamed", RENAMED:format(path)) end
@@ -316,11 +316,11 @@ function resume.progress(session, text)
     return after_deletion(session, state)
   end
   if state.topic ~= source.log.name then
-    call.fail("exists", "topic '%s' of the target has a mirror of '%s' with this source id",
+    errors.fail("exists", "topic '%s' of the target has a mirror of '%s' with this source id",
       target.name, state.topic)
   end
   if (state.rows ~= nil) ~= (session.rows ~= nil) then
-    call.fail("exists", "topic '%s' of the target has a mirror %s the option changelog",
+    errors.fail("exists", "topic '%s' of the target has a mirror %s the option changelog",
       target.name, state.rows and "with" or "without")
   end
   target.copied = progress.copied(state)

@@ -1,8 +1,10 @@
 -- What a mirror remembers of the records that it has read, to recognize their log later.
 -- Failures are raised as error objects.
 local core = require "sediment.core"
-local must = require("sediment.base.check").or_throw
+local errors = require "sediment.base.errors"
 local reader = require "sediment.mirror.reader"
+
+local must = errors.must
 
 local samples = {}
 

@@ -6,15 +6,15 @@ local Arrivals = require "sediment.mirror.arrivals"
 local Chunk = require "sediment.mirror.chunk"
 local RecordSender = require "sediment.mirror.record_sender"
 local RowSender = require "sediment.mirror.row_sender"
-local call = require "sediment.admin.call"
 local core = require "sediment.core"
 local crash_points = require "sediment.base.crash_points"
+local errors = require "sediment.base.errors"
 local landmark = require "sediment.mirror.landmark"
 local letters = require "sediment.mirror.letters"
 local progress = require "sediment.mirror.progress"
 local resume = require "sediment.mirror.resume"
 
-local must = call.must
+local must = errors.must
 
 local PIECE_BYTES, LEAST_ROOM, ANY_COUNT = 256 * 1024, 1024, 2 ^ 30
 local REFRESH_MS, SAVE_MS, SURVEY_MS, VERIFY_MS = 2000, 60000, 8000, 3600000
@@ -192,7 +192,7 @@ local function send_dead_letter(self, message, code)
     message = "so did its dead letter: " .. failure
   end
   self.is_fatal = true
-  call.fail(code, "the target rejected %s: %s", letters.place(self.head), message)
+  errors.fail(code, "the target rejected %s: %s", letters.place(self.head), message)
 end
 
 local function read_again(self, cursor, room)
@@ -214,7 +214,7 @@ local function commit_chunk(self, cursor)
   if done then
     if count == 1 and next_room then self.rejection = nil end -- The guess may have been wrong.
   elseif is_unknown or count == 0 or not REJECTIONS[code] then
-    must(nil, message, code)
+    errors.fail(code, message)
   elseif count == 1 then
     send_dead_letter(self, message, code)
   else
@@ -288,7 +288,7 @@ local function begin_pass(self)
     is_same = is_same and not is_shorter
   end
   if not is_same then
-    call.fail("resync", "topic '%s' of the source has changed", source.log.name)
+    errors.fail("resync", "topic '%s' of the source has changed", source.log.name)
   end
   if is_grown then must(save(self)) end
 end

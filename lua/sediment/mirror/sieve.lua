@@ -7,8 +7,8 @@ local Paths = require "sediment.mirror.paths"
 local Replay = require "sediment.mirror.replay"
 local Returns = require "sediment.mirror.returns"
 local Rivals = require "sediment.mirror.rivals"
-local call = require "sediment.admin.call"
 local compression = require "sediment.mirror.compression"
+local errors = require "sediment.base.errors"
 local origins = require "sediment.mirror.origins"
 local registry = require "sediment.registry"
 
@@ -60,7 +60,7 @@ local function choose_codec(session, records)
   local codec = compression.choose(records, session.source.config, session.source.is_cluster)
   if not codec or not session.target.is_cluster or session.job.codec then return end
   session.job.codec = codec
-  call.fail("resync", "the source has records that are compressed with %s", codec)
+  errors.fail("resync", "the source has records that are compressed with %s", codec)
 end
 
 --- Removes from a record buffer what must not be sent. If that is all, their size still counts
@@ -81,7 +81,7 @@ function Sieve:apply(p, records, bytes)
     return session.pace(bytes)
   end
   choose_codec(session, records)
-  call.must(self.carry_schemas(records))
+  errors.must(self.carry_schemas(records))
   session.watch:note(p, records)
   self.paths:note(p, records)
 end

@@ -1,14 +1,14 @@
 -- Reads the source of a mirror, and tells whether it is still the log that was mirrored.
 -- Failures are raised as error objects.
 local Cuts = require "sediment.mirror.cuts"
-local call = require "sediment.admin.call"
 local core = require "sediment.core"
 local ends = require "sediment.mirror.ends"
+local errors = require "sediment.base.errors"
 local reader = require "sediment.mirror.reader"
 local samples = require "sediment.mirror.samples"
 local waits = require "sediment.local.waits"
 
-local must = call.must
+local must = errors.must
 
 -- A broker that has just come back may briefly report an older log end.
 local DOUBT_MS = 3000
@@ -159,12 +159,12 @@ local function open_remote(self, p, place, start, to, records)
   self.reading = { p = p, start = start, reader = open }
   if from == place.position then return end
   local offset, key, value, timestamp, headers = open:next()
-  if not offset and key then must(nil, key, value) end
+  if not offset and key then errors.fail(value, key) end
   if offset == from and digest_of(key, value, timestamp, headers) == place.last_digest then
     return
   end
   if offset == from or not self.is_compacted then
-    call.fail("resync", "topic '%s' of the source has changed", self.log.name)
+    errors.fail("resync", "topic '%s' of the source has changed", self.log.name)
   end
   self.is_unverified = true
   if offset then must(records:add(offset, key, value, timestamp, headers)) end

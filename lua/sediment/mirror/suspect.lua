@@ -1,6 +1,6 @@
 -- Guesses which record of a chunk the target has rejected, since the target does not say. The guess
 -- only decides which record is sent alone, so a wrong one costs time and nothing else.
-local record_size = require "sediment.base.record_size"
+local record_size = require "sediment.topic.record_size"
 
 local suspect = {}
 

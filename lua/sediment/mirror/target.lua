@@ -2,15 +2,15 @@
 -- Failures are raised as error objects.
 local Chunk = require "sediment.mirror.chunk"
 local Ledger = require "sediment.mirror.ledger"
-local call = require "sediment.admin.call"
-local cluster_configs = require "sediment.base.cluster_configs"
+local cluster_configs = require "sediment.topic.cluster_configs"
 local core = require "sediment.core"
 local ends = require "sediment.mirror.ends"
+local errors = require "sediment.base.errors"
 local remote = require "sediment.local.remote"
 local tasks = require "sediment.scheduler.tasks"
 local transaction = require "sediment.transaction"
 
-local must = call.must
+local must = errors.must
 
 local MIB = 1024 * 1024
 local DOUBT_MS = 3000
@@ -139,7 +139,7 @@ function Target:grow(count)
     done, message, code = self.log.topic:alter { partitions = count }
   end
   -- Another source may have added even more.
-  if not done and must(self.log:count()) < count then must(nil, message, code) end
+  if not done and must(self.log:count()) < count then errors.fail(code, message) end
   if done and self.source_id then self.notify(GROWN:format(self.name, before, count)) end
 end
 
@@ -252,11 +252,11 @@ function Target:scan(p, f, pause, from)
     end
     from = reader:position()
     reader:close()
-    must(nil, key, value)
+    if key then errors.fail(value, key) end
     if from >= to then return end
     pause(50)
   end
-  call.fail("busy", HIDDEN, self.name)
+  errors.fail("busy", HIDDEN, self.name)
 end
 
 return Target

@@ -1,8 +1,10 @@
 -- The progress of release 0.3.0 does not say where its records are in the target, and an idle
 -- mirror never learns that from a commit. Failures are raised as error objects.
+local errors = require "sediment.base.errors"
 local landmark = require "sediment.mirror.landmark"
-local must = require("sediment.base.check").or_throw
-local record_size = require "sediment.base.record_size"
+local record_size = require "sediment.topic.record_size"
+
+local must = errors.must
 
 local upgrade = {}
 

@@ -1,12 +1,12 @@
 -- Compares the configs of a mirror's two sides whenever they may have changed, and warns.
 -- Failures are raised as error objects.
 local Partitioners = require "sediment.mirror.partitioners"
-local call = require "sediment.admin.call"
 local core = require "sediment.core"
+local errors = require "sediment.base.errors"
 local mismatches = require "sediment.mirror.mismatches"
 local partitioning = require "sediment.admin.partitioning"
 
-local must = call.must
+local must = errors.must
 
 -- A cluster's description of a topic has several kilobytes.
 local LOCAL_MS, CLUSTER_MS, AWAITED_MS = 2000, 60000, 2000

@@ -3,8 +3,10 @@
 -- error objects.
 local Edit = require "sediment.queue.edit"
 local core = require "sediment.core"
+local errors = require "sediment.base.errors"
 local layout = require "sediment.queue.layout"
-local must = require("sediment.base.check").or_throw
+
+local must = errors.must
 
 local clock = {}
 

@@ -3,17 +3,18 @@ local Reader = require "sediment.queue.reader"
 local bytes = require "sediment.base.bytes"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
-local dead_letter = require "sediment.base.dead_letter"
-local last_header = require "sediment.base.last_header"
+local dead_letter = require "sediment.metadata.dead_letter"
+local errors = require "sediment.base.errors"
+local last_header = require "sediment.metadata.last_header"
 local layout = require "sediment.queue.layout"
-local raise_limits = require "sediment.base.size_limits"
-local record_size = require "sediment.base.record_size"
+local raise_limits = require "sediment.topic.size_limits"
+local record_size = require "sediment.topic.record_size"
 local tasks = require "sediment.scheduler.tasks"
 local unicode = require "sediment.base.unicode"
 
 local dead_letters = {}
 
-local must = check.or_throw
+local must = errors.must
 
 --- A task must fit into a transaction, with the headers of its dead letter.
 dead_letters.RECORD_MAX = 16 * 1024 * 1024 - 64 * 1024
@@ -35,7 +36,7 @@ function dead_letters.open(store, name)
   local topic, message, code = store:topic(name)
   if code == "unknown_topic" then topic, message, code = tasks.define_topic(store, name, CONFIG) end
   if must(must(topic, message, code):config())["cleanup.policy"]:find "compact" then
-    must(nil, COMPACTED:format(name), "policy")
+    errors.fail("policy", COMPACTED:format(name))
   end
   return topic
 end

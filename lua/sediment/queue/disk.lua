@@ -1,6 +1,6 @@
 -- Keeps a queue's state small, and its tasks few while the disk is full.
-local check = require "sediment.base.check"
 local core = require "sediment.core"
+local errors = require "sediment.base.errors"
 local layout = require "sediment.queue.layout"
 local space = require "sediment.local.space"
 local transient = require "sediment.base.transient"
@@ -62,7 +62,7 @@ end
 function disk.stall(state, claim)
   state.is_stalled, state.until_measure = true, 0
   claim.due = math.min(claim.due, claim.now + STALL_MS)
-  if check.catch(has_ready_record, state, claim.now) then return transient.note(SHORT) end
+  if errors.catch(has_ready_record, state, claim.now) then return transient.note(SHORT) end
 end
 
 return disk

@@ -2,6 +2,7 @@
 -- place: at or after the cursor, in one task, or finished. Failures are raised as error objects.
 local check = require "sediment.base.check"
 local core = require "sediment.core"
+local errors = require "sediment.base.errors"
 local layout = require "sediment.queue.layout"
 local range = require "sediment.table.shared.range"
 local transient = require "sediment.base.transient"
@@ -185,7 +186,7 @@ function Edit.run(state, f, a, b)
   end
   -- Raising would drop a task that the caller has taken, or that it is finishing.
   if not ok and transient.is_out_of_memory(done) then return transient.fail(done, "io") end
-  if not ok then return check.catch(error, done, 0) end
+  if not ok then return errors.catch(error, done, 0) end
   if not (done or outcome == "committed") then return nil, message, code end
   if not done then state:warn(message) end
   if warnings then

@@ -2,8 +2,10 @@
 -- so the queue remembers the deadline of each key until its next record.
 local Edit = require "sediment.queue.edit"
 local core = require "sediment.core"
+local errors = require "sediment.base.errors"
 local layout = require "sediment.queue.layout"
-local must = require("sediment.base.check").or_throw
+
+local must = errors.must
 
 local expiry = { MOST_CHECKED = 5000 }
 

@@ -1,6 +1,6 @@
 -- Finishes a task whose work has succeeded after another worker took it. Its records may have been
 -- split or joined with others since, so each is removed from wherever it is now.
-local check = require "sediment.base.check"
+local errors = require "sediment.base.errors"
 local layout = require "sediment.queue.layout"
 local lazy = require "sediment.base.lazy"
 
@@ -28,4 +28,4 @@ end
 
 ---@param own sediment.queue.lease
 ---@return true?, string?, string?
-return function(own) return check.catch(finish, own) end
+return function(own) return errors.catch(finish, own) end

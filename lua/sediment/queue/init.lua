@@ -2,6 +2,7 @@
 local Scheduler = require "sediment.scheduler"
 local Work = require "sediment.queue.work"
 local check = require "sediment.base.check"
+local errors = require "sediment.base.errors"
 local lease = require "sediment.queue.lease"
 local open = require "sediment.queue.open"
 local options = require "sediment.queue.options"
@@ -113,7 +114,7 @@ end
 ---@return sediment.queue_stats? stats, string? message, sediment.code? code
 function Queue:stats()
   check_open(self, "stats", true)
-  local stats, message, code = check.catch(stats_of, self.state)
+  local stats, message, code = errors.catch(stats_of, self.state)
   if not stats then return nil, message, code end
   for work in pairs(self.works) do
     local retry = work.outage.retry
@@ -159,7 +160,7 @@ Queue.__close = Queue.close
 return function(store, topic, given)
   check.store(store, "queue")
   local checked = options.queue(topic, given)
-  local state, message, code = check.catch(open.acquire, store, topic, checked)
+  local state, message, code = errors.catch(open.acquire, store, topic, checked)
   if not state then return nil, message, code end
   local self = { state = state, options = checked, life = state.life, works = {}, closed = false }
   return (setmetatable(self, Queue))

@@ -5,9 +5,11 @@ local Reader = require "sediment.queue.reader"
 local bytes = require "sediment.base.bytes"
 local core = require "sediment.core"
 local dead_letters = require "sediment.queue.dead_letters"
+local errors = require "sediment.base.errors"
 local layout = require "sediment.queue.layout"
-local must = require("sediment.base.check").or_throw
-local record_size = require "sediment.base.record_size"
+local record_size = require "sediment.topic.record_size"
+
+local must = errors.must
 
 local redelivery = {}
 

@@ -2,9 +2,11 @@
 -- Failures are raised as error objects.
 local Reader = require "sediment.queue.reader"
 local core = require "sediment.core"
+local errors = require "sediment.base.errors"
 local layout = require "sediment.queue.layout"
-local must = require("sediment.base.check").or_throw
 local redelivery = require "sediment.queue.redelivery"
+
+local must = errors.must
 
 -- Without a worker, delayed records stay in the topic, and may come before an older ready one.
 -- After this many, the next is taken to be ready.

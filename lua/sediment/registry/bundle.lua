@@ -2,6 +2,7 @@
 -- own, plus the member `referenced`; see FORMAT.md.
 local check = require "sediment.base.check"
 local core = require "sediment.core"
+local errors = require "sediment.base.errors"
 local quote = require "sediment.base.json_quote"
 
 local bundle = {}
@@ -20,7 +21,7 @@ local bundle = {}
 bundle.SIZE_MAX = 8 * 1024 * 1024
 local REFERENCED_MAX, DEPTH_MAX, INT32_MAX = 1000, 64, 0x7fffffff
 
-local function fail(code, format, ...) error(core.error(format:format(...), code), 0) end
+local fail = errors.fail
 
 local function string_of(json)
   return json and json:byte() == 34 and core.json_unquote(json) or nil

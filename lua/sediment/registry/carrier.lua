@@ -1,7 +1,7 @@
 -- Saves the schemas of the records that a copy or a mirror transfers in its target.
 local Schemas = require "sediment.registry.schemas"
-local check = require "sediment.base.check"
 local core = require "sediment.core"
+local errors = require "sediment.base.errors"
 
 -- Binary keys can look framed, so the ids that have been seen are forgotten at this count.
 local SEEN_MAX = 10000
@@ -16,9 +16,9 @@ return function(from, to)
   local function carry_one(bytes)
     local id = Schemas.id_of(bytes)
     if not id or seen[id] then return end
-    local schema, message, code = check.catch(from.obtain, from, id)
+    local schema, message, code = errors.catch(from.obtain, from, id)
     local is_unknown = code == "invalid_record" or code == "unavailable" and not from.endpoint
-    if not is_unknown then to:add(check.or_throw(schema, message, code)) end
+    if not is_unknown then to:add(errors.must(schema, message, code)) end
     if count == SEEN_MAX then seen, count = {}, 0 end
     seen[id], count = true, count + 1
   end
@@ -40,5 +40,5 @@ return function(from, to)
     return true
   end
 
-  return function(records) return check.catch(carry, records) end
+  return function(records) return errors.catch(carry, records) end
 end

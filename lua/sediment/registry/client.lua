@@ -2,6 +2,7 @@
 -- response, which could repeat the credentials.
 local bundle = require "sediment.registry.bundle"
 local core = require "sediment.core"
+local errors = require "sediment.base.errors"
 local transient = require "sediment.base.transient"
 
 local client = {}
@@ -11,8 +12,7 @@ local NO_MODULE = "it needs the module sediment.registry.http, which is missing 
 local UNKNOWN_ID, SLICE_MS = "40403", 100
 local FIRST_PAUSE_MS, LONGEST_PAUSE_MS = 100, 1000
 
----@return any
-local function fail(code, format, ...) error(core.error(format:format(...), code), 0) end
+local fail = errors.fail
 
 local function fail_transiently(format, ...)
   fail("unavailable", "%s", transient.note(format:format(...)))

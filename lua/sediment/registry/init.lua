@@ -3,9 +3,9 @@ local lazy = require "sediment.base.lazy"
 
 local Scheduler = require "sediment.scheduler"
 local Schemas = lazy.require "sediment.registry.schemas"
-local check = require "sediment.base.check"
 local client = require "sediment.registry.client"
 local core = require "sediment.core"
+local errors = require "sediment.base.errors"
 local new_carrier = lazy.require "sediment.registry.carrier"
 local options = require "sediment.registry.options"
 
@@ -28,7 +28,7 @@ end
 
 -- A handle from before a fork opens its store on first use.
 local function behind(handle)
-  if not (handle.plain or handle.writer) then check.or_throw(handle:pending()) end
+  if not (handle.plain or handle.writer) then errors.must(handle:pending()) end
   return handle.plain or handle.writer
 end
 
@@ -36,7 +36,7 @@ local function locator(given)
   return function()
     local store = type(given) == "table" and behind(given) or given
     local life = life_of(store)
-    if life.closed then check.or_throw(nil, "the store is closed", "closed") end
+    if life.closed then errors.fail("closed", "the store is closed") end
     local place = { scope = "store", scheduler = Scheduler.of(life) }
     if is_cluster(store) then
       place.scope, place.state_dir = life.path, life.state_dir

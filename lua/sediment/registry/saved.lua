@@ -1,8 +1,8 @@
 -- The schemas that a store has saved in __sediment_schemas; see FORMAT.md. A cluster keeps that
 -- topic in its state_dir. Where nothing can be written, schemas stay in memory.
 local bundle = require "sediment.registry.bundle"
-local check = require "sediment.base.check"
 local core = require "sediment.core"
+local errors = require "sediment.base.errors"
 local tasks = require "sediment.scheduler.tasks"
 
 ---@class sediment.registry.place
@@ -21,7 +21,7 @@ Saved.__index = Saved
 
 local TOPIC = "__sediment_schemas"
 local CONFIG = { cleanup_policy = "compact", max_message_bytes = 8 * bundle.SIZE_MAX }
-local must = check.or_throw
+local must = errors.must
 
 ---@param locate fun(): sediment.registry.place
 ---@return sediment.registry.saved
@@ -47,7 +47,7 @@ local function read(self, store)
     if schema and schema.id and schema.registry and schema.scope then
       remember(self, schema)
     elseif value then
-      must(nil, ("%s: the record at offset %d is not a schema"):format(TOPIC, offset), "corrupt")
+      errors.fail("corrupt", ("%s: the record at offset %d is not a schema"):format(TOPIC, offset))
     else
       local known = self.by_id[tonumber((key or ""):match "%d+$")]
       if known then known[key] = nil end
@@ -65,7 +65,7 @@ function Saved:refresh()
   local store, message, code = core.open(place.state_dir, { readonly = true, background = false })
   if code == "not_found" then return end
   local done
-  done, message, code = check.catch(read, self, must(store, message, code))
+  done, message, code = errors.catch(read, self, must(store, message, code))
   store:close()
   must(done, message, code)
 end
@@ -82,8 +82,8 @@ end
 --- Raises error objects.
 ---@param schema sediment.registry.schema
 function Saved:add(schema)
-  local _, message, code = check.catch(write, self.locate(), schema)
-  if code ~= "readonly" then must(nil, message, code) end
+  local _, message, code = errors.catch(write, self.locate(), schema)
+  if code and code ~= "readonly" then errors.fail(code, message) end
   remember(self, schema)
 end
 

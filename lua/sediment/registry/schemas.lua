@@ -8,6 +8,7 @@ local bundle = require "sediment.registry.bundle"
 local check = require "sediment.base.check"
 local client = require "sediment.registry.client"
 local core = require "sediment.core"
+local errors = require "sediment.base.errors"
 local serde = require "sediment.serde"
 
 ---@class sediment.registry.schemas
@@ -36,8 +37,6 @@ local REUSED = "schema %d of %s differs from the saved one, so the registry has 
   .. "for the records that were written since, give it a new registry.name"
 local NOT_COMPARED = "sediment: warning: saved schema %d could not be compared with %s (%s); saved "
   .. "schemas are used meanwhile, and are wrong if the registry has reused their ids"
-local must = check.or_throw
-
 --- Returns the schema id of framed bytes.
 ---@param bytes any
 ---@return integer?
@@ -74,7 +73,7 @@ end
 local function check_agreement(schema, others)
   for _, other in ipairs(others) do
     if not bundle.same(schema, other) then
-      must(nil, CONFLICT:format(schema.id, schema.registry, other.id, other.registry), "exists")
+      errors.fail("exists", CONFLICT:format(schema.id, schema.registry, other.id, other.registry))
     end
   end
 end
@@ -117,17 +116,17 @@ function Schemas:add(schema)
 end
 
 local function download(self, id)
-  local endpoint = self.endpoint or must(nil, NOT_SAVED:format(id), "unavailable")
+  local endpoint = self.endpoint or errors.fail("unavailable", NOT_SAVED:format(id))
   if core.monotonic_ms() > self.unknown_until then
     self.unknown, self.unknown_until = {}, core.monotonic_ms() + UNKNOWN_MS
   end
-  must(nil, self.unknown[id], "invalid_record")
+  if self.unknown[id] then errors.fail("invalid_record", self.unknown[id]) end
   local scheduler = self.saved.locate().scheduler
-  local schema, message, code = check.catch(client.download, endpoint, id, scheduler)
+  local schema, message, code = errors.catch(client.download, endpoint, id, scheduler)
   if schema then return schema end
   message = ("cannot fetch schema %d from %s: %s"):format(id, endpoint.url, message)
   if code == "invalid_record" then self.unknown[id] = message end
-  return must(nil, message, code)
+  return errors.fail(code, message)
 end
 
 local function is_trusted(self, id)
@@ -142,9 +141,9 @@ local function confirm(self, schema)
   local endpoint = check.copy_with(self.endpoint, "timeout_ms", timeout_ms)
   local scheduler = self.saved.locate().scheduler
   if not (scheduler:can_yield() or scheduler:allows "wait") then return end
-  local present, message, code = check.catch(client.download, endpoint, id, scheduler)
+  local present, message, code = errors.catch(client.download, endpoint, id, scheduler)
   if present and not bundle.same(present, schema) and serde.compile(bundle.resolve(present)) then
-    must(nil, REUSED:format(id, endpoint.url), "exists")
+    errors.fail("exists", REUSED:format(id, endpoint.url))
   end
   local has_failed = not present and code ~= "invalid_record"
   if has_failed and not (self.has_warned or scheduler:stopping()) then
@@ -184,14 +183,14 @@ function Schemas:fetch(bytes)
   local id = Schemas.id_of(bytes)
   if not id then return nil, NOT_FRAMED, "invalid_record" end
   if self.chosen[id] and is_trusted(self, id) then return true end
-  local schema, message, code = check.catch(self.obtain, self, id)
+  local schema, message, code = errors.catch(self.obtain, self, id)
   if not schema then return nil, message, code end
   return true
 end
 
 local function compile(self, id)
   local schema = self.chosen[id] or find(self, id)
-  if not schema then must(nil, NOT_SAVED:format(id), "not_found") end
+  if not schema then errors.fail("not_found", NOT_SAVED:format(id)) end
   local codec, message, code = serde.compile(bundle.resolve(schema))
   self.codecs[id] = { codec, message and ("schema %d: %s"):format(id, message), code }
   return self.codecs[id]
@@ -205,7 +204,7 @@ function Schemas:codec(bytes)
   local id = Schemas.id_of(bytes)
   if not id then return nil, NOT_FRAMED, "invalid_record" end
   local compiled, message, code = self.codecs[id], nil, nil ---@type table?, string?, string?
-  if not compiled then compiled, message, code = check.catch(compile, self, id) end
+  if not compiled then compiled, message, code = errors.catch(compile, self, id) end
   if not compiled then return nil, message, code end
   if not compiled[1] then return nil, compiled[2], compiled[3] end
   return compiled[1], FRAME_SIZE + 1

@@ -1,7 +1,8 @@
 -- Iterators that follow a log: who waits for more lets other requests run, and who is far behind does as he catches up.
 local check = require "sediment.base.check"
 local closed = require "sediment.base.closed"
-local record_size = require "sediment.base.record_size"
+local errors = require "sediment.base.errors"
+local record_size = require "sediment.topic.record_size"
 
 -- An iterator over what `next_record` gives, which may be called again when it has given nil. It waits where nothing came since the look
 -- before. log_end(p), wait(offset, timeout_ms, p): topic:latest and topic:wait, which yield. `options` are those of records.
@@ -13,12 +14,12 @@ local function follow(scheduler, life, options, next_record, log_end_of, wait)
       local offset, key, value, timestamp, headers = next_record()
       if offset ~= nil then
         pace(record_size(key, value, headers))
-        if life.closed then check.or_throw(closed()) end
+        if life.closed then errors.must(closed()) end
         return offset, key, value, timestamp, headers
       end
-      local log_end = check.or_throw(log_end_of(p))
+      local log_end = errors.must(log_end_of(p))
       if log_end ~= seen then seen = log_end
-      elseif seen >= to or not check.or_throw(wait(seen, timeout_ms, p)) then return nil end
+      elseif seen >= to or not errors.must(wait(seen, timeout_ms, p)) then return nil end
     end
   end
 end

@@ -9,7 +9,7 @@
 --   is_inside(self)                        returns whether the caller runs within an update
 local check = require "sediment.base.check"
 local codec = require "sediment.table.codec"
-local compiled = require "sediment.base.compiled"
+local compiled = require "sediment.topic.compiled"
 local core = require "sediment.core"
 local deadlines = require "sediment.table.deadlines"
 local retention = require "sediment.table.retention"

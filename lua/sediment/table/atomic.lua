@@ -3,6 +3,7 @@
 local access = require "sediment.table.access"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
+local errors = require "sediment.base.errors"
 local shown_key = require "sediment.table.shown_key"
 local usage = require "sediment.base.usage"
 local write = require "sediment.table.write"
@@ -86,7 +87,7 @@ function atomic.incr(modify, writer, state, key, step, init, ms, sync)
   end
   local function decide(text, deadline, now)
     old = init
-    if text and format then text = check.catch(format.text, text) or "" end
+    if text and format then text = errors.catch(format.text, text) or "" end
     if text then old = parse(text) or false else deadline = ms and now + ms end
     sum = old and sum_of(old, step)
     if format then return sum and format.encode(sum) or nil, deadline end

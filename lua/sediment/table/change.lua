@@ -10,10 +10,10 @@ local check = require "sediment.base.check"
 local deadlines = require "sediment.table.deadlines"
 local lookahead = require "sediment.table.memory.lookahead"
 local offsets = require "sediment.table.offsets"
-local renewal = require "sediment.base.renewal"
+local renewal = require "sediment.metadata.renewal"
 local retention = require "sediment.table.retention"
 local shown_key = require "sediment.table.shown_key"
-local source_header = require "sediment.base.source_header"
+local source_header = require "sediment.metadata.source_header"
 local transient = require "sediment.base.transient"
 
 local changes = { TRIES = 10000 } -- Each failed try means that another writer has succeeded.

@@ -3,6 +3,7 @@ local access = require "sediment.table.access"
 local atomic = require "sediment.table.atomic"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
+local errors = require "sediment.base.errors"
 local freshness = require "sediment.table.freshness"
 local methods = require "sediment.table.methods"
 local offsets = require "sediment.table.offsets"
@@ -64,7 +65,7 @@ function class.await(self, deadline)
 end
 
 local function update_for_read(self)
-  if not self:is_inside() then check.or_throw(self:update()) end
+  if not self:is_inside() then errors.must(self:update()) end
 end
 
 local function open_check_for(Table)

@@ -1,6 +1,6 @@
 -- Converts between a record's bytes and the value that a table returns.
-local check = require "sediment.base.check"
 local core = require "sediment.core"
+local errors = require "sediment.base.errors"
 local json = require "sediment.table.json"
 local optional_module = require "sediment.base.optional_module"
 local shown_key = require "sediment.table.shown_key"
@@ -55,9 +55,9 @@ end
 ---@param decode function|false
 local function format_decoder(topic, format, decode)
   return function(bytes, key, partition, offset)
-    local value, problem, code = check.catch(format.value, bytes)
+    local value, problem, code = errors.catch(format.value, bytes)
     if code then
-      check.or_throw(nil, WHERE:format(problem, topic, partition, offset, shown_key(key)), code)
+      errors.fail(code, WHERE:format(problem, topic, partition, offset, shown_key(key)))
     end
     if value == nil or not decode then return value end
     return decode(value, key, partition, offset)

@@ -1,5 +1,6 @@
 -- Stands for a table that was declared before the host forked. Each worker opens it on first use.
 local check = require "sediment.base.check"
+local errors = require "sediment.base.errors"
 local methods = require "sediment.table.methods"
 
 local deferred = {}
@@ -45,7 +46,7 @@ for name, row in pairs(methods.ROWS) do
     local state, message, code = self.opened, nil, nil
     if not state then state, message, code = open_for_use(self, name) end
     if state then return state[name](state, a, b, c) end
-    if row.raises then check.or_throw(nil, message, code) end
+    if row.raises then errors.fail(code, message) end
     return nil, message, code
   end
 end

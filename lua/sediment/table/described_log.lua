@@ -2,10 +2,10 @@
 -- each record's schemas before they return it, and return the decoded key. The table thus sees all
 -- spellings of a key as one.
 local Spellings = require "sediment.format.spellings"
-local check = require "sediment.base.check"
+local errors = require "sediment.base.errors"
 local field_order = require "sediment.format.field_order"
 local format = require "sediment.format"
-local record_size = require "sediment.base.record_size"
+local record_size = require "sediment.topic.record_size"
 
 local WHERE = "%s (in topic '%s', partition %d, offset %.0f)"
 
@@ -18,11 +18,11 @@ local function prepare(formats, p, offset, key, value)
   end
   if not done then return nil, message, code end
   if key and keys then
-    key, message, code = check.catch(Spellings.add, formats.spellings, keys, key)
+    key, message, code = errors.catch(Spellings.add, formats.spellings, keys, key)
     formats.check_order = formats.check_order or field_order.checker()
-    if key then key, message, code = check.catch(formats.check_order, key) end
+    if key then key, message, code = errors.catch(formats.check_order, key) end
   elseif not key and value and values and values.has_keyless_events then
-    message, code = select(2, check.catch(values.text, value))
+    message, code = select(2, errors.catch(values.text, value))
   end
   return key, code and WHERE:format(message, formats.name, p, offset), code
 end

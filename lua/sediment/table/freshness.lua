@@ -2,9 +2,9 @@
 -- the program's callbacks, and `update` still reports every change.
 local Batch = require "sediment.table.batch"
 local Scheduler = require "sediment.scheduler"
-local check = require "sediment.base.check"
 local concurrent_reads = require "sediment.table.concurrent_reads"
 local core = require "sediment.core"
+local errors = require "sediment.base.errors"
 local kv_topic = require "sediment.table.kv_topic"
 local transient = require "sediment.base.transient"
 
@@ -90,11 +90,11 @@ end
 ---@param method string
 function freshness.before_read(state, method)
   if not state.is_current then return end
-  if state.kv.follows_cluster then check.or_throw(nil, state.kv.message, state.kv.code) end
+  if state.kv.follows_cluster then errors.fail(state.kv.code, state.kv.message) end
   if state.log.waits_on_network then
     state.scheduler:mode(method, "wait", nil, "open the table with follow = true")
   end
-  check.or_throw(freshness.update(state))
+  errors.must(freshness.update(state))
 end
 
 --- Makes each step of a local table's loop a read. On a cluster the whole loop is one.
@@ -105,10 +105,9 @@ function freshness.each_step(state, iterator)
   if not state.is_current or state.log.waits_on_network then return iterator end
   local topic = state.topic
   return function()
-    if not is_closed(state) then check.or_throw(freshness.update(state)) end
+    if not is_closed(state) then errors.must(freshness.update(state)) end
     if state.topic ~= topic then
-      check.or_throw(nil, "topic '" .. state.name .. "' was recreated during the loop",
-        "unknown_topic")
+      errors.fail("unknown_topic", "topic '" .. state.name .. "' was recreated during the loop")
     end
     local key, value = iterator()
     return key, value

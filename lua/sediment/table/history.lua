@@ -1,6 +1,6 @@
 -- Reads the state of a topic at a past time: each key's last record up to that timestamp.
 local core = require "sediment.core"
-local record_size = require "sediment.base.record_size"
+local record_size = require "sediment.topic.record_size"
 local versions = require "sediment.table.versions"
 
 local history = {}

@@ -2,6 +2,7 @@
 -- keys in arguments, and decodes those in results. So it works for every kind of table, and the
 -- others do not pay for it.
 local check = require "sediment.base.check"
+local errors = require "sediment.base.errors"
 local key_order = require "sediment.format.key_order"
 local methods = require "sediment.table.methods"
 local shown_key = require "sediment.table.shown_key"
@@ -31,8 +32,8 @@ end
 ---@return string?
 local function decode(keys, bytes)
   if not bytes then return nil end
-  local text, problem, code = check.catch(keys.text, bytes)
-  return text or check.or_throw(nil, ("key %s: %s"):format(shown_key(bytes), problem), code)
+  local text, problem, code = errors.catch(keys.text, bytes)
+  return text or errors.fail(code, ("key %s: %s"):format(shown_key(bytes), problem))
 end
 
 --- Returns a function that calls `f` with its first argument decoded.

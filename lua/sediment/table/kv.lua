@@ -1,7 +1,7 @@
 -- store:kv, which is store:table with the defaults of a key-value store.
 local Scheduler = require "sediment.scheduler"
 local check = require "sediment.base.check"
-local deferred = require "sediment.base.deferred"
+local deferred = require "sediment.topic.deferred"
 local deferred_table = require "sediment.table.deferred"
 local dict_values = require "sediment.table.dict_values"
 local retention = require "sediment.table.retention"

@@ -4,7 +4,7 @@
 -- asks only for the ends, and now and then for a *survey*. While it gets the same answers without
 -- a gap, the topic is the one that the table has verified.
 local core = require "sediment.core"
-local idle_polls = require "sediment.base.idle_polls"
+local idle_polls = require "sediment.topic.idle_polls"
 
 local SURVEY_POLLS, UPDATE_POLLS = 8, 40
 local GAP_MS, VERIFY_MS = 2000, 3600 * 1000

@@ -14,6 +14,7 @@ local check = require "sediment.base.check"
 local class = require "sediment.table.class"
 local contents = require "sediment.table.memory.contents"
 local deadlines = require "sediment.table.deadlines"
+local errors = require "sediment.base.errors"
 local history = require "sediment.table.history"
 local index_keys = require "sediment.table.index_keys"
 local iterator = require "sediment.table.memory.iterator"
@@ -119,9 +120,9 @@ local function entry(self, key, is_private, instant)
   else offset, timestamp, p = origins.get(self.origins, self.values, key) end
   if is_private and type(value) == "table" then value = lending.copy(self, key, value, old, p, offset) end
   if offset ~= origins.UNKNOWN then return value, offset, timestamp, p, deadline end
-  if self.is_inside(self) then check.or_throw(nil, turn.TAKEN, "busy") end
+  if self.is_inside(self) then errors.fail("busy", turn.TAKEN) end
   self.starts[p], self.summary = nil, false
-  check.or_throw(self.read_on(self))
+  errors.must(self.read_on(self))
   return entry(self, key, is_private, instant)
 end
 
@@ -192,7 +193,7 @@ local function stored(self, key, instant)
   if is_exact then return ("%.0f"):format(value), offset, p, deadline end
   if value == nil or not self.decode then return value, offset, p, deadline end
   local text, message, code = lookahead.fetch(self, key, p, offset)
-  if text == nil then check.or_throw(nil, message, code) end
+  if text == nil then errors.fail(code, message) end
   return text, offset, p, deadline
 end
 

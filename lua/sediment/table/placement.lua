@@ -8,7 +8,7 @@
 -- also written wherever a record of the key would still win, or would after a tombstone expires.
 -- Those partitions come first, so that an interrupted write does not uncover an older value.
 local check = require "sediment.base.check"
-local partitioner = require "sediment.base.partitioner"
+local partitioner = require "sediment.topic.partitioner"
 local versions = require "sediment.table.versions"
 
 local placement = {}

@@ -4,9 +4,10 @@ local backend = require "sediment.table.backend"
 local cache = require "sediment.table.shared.cache"
 local check = require "sediment.base.check"
 local class = require "sediment.table.class"
-local compiled = require "sediment.base.compiled"
+local compiled = require "sediment.topic.compiled"
 local core = require "sediment.core"
 local deadlines = require "sediment.table.deadlines"
+local errors = require "sediment.base.errors"
 local fields = require "sediment.table.fields"
 local freshness = require "sediment.table.freshness"
 local iterator = require "sediment.table.shared.iterator"
@@ -110,9 +111,9 @@ local function read(self, method, argument)
       local a, b, c, d, e = source[method](source, argument)
       if a ~= false then return a, b, c, d, e end
     end
-    check.or_throw(repair(self))
+    errors.must(repair(self))
   end
-  check.or_throw(nil, "the table " .. self.name .. " is corrupt after each rebuild", "corrupt")
+  errors.fail("corrupt", "the table " .. self.name .. " is corrupt after each rebuild")
 end
 
 local function live_entry(self, key, instant)

@@ -1,7 +1,7 @@
 -- The short paths of get, set and incr on LuaJIT (csrc/lua/table/dict.c). Each returns false first
 -- to leave the call to operations.lua.
 local append_queue = require "sediment.scheduler.append_queue"
-local compiled = require "sediment.base.compiled"
+local compiled = require "sediment.topic.compiled"
 local core = require "sediment.core"
 local encoding = require "resty.sediment.dict.encoding"
 local storage = require "resty.sediment.dict.storage"

@@ -1,10 +1,10 @@
 -- sediment copy: a topic's records from one store to another, here or on a cluster.
 local core = require "sediment.core"
-local check = require "sediment.base.check"
 local arguments = require "sediment.command.arguments"
 local clients = require "sediment.command.copy.clients"
 local compare = require "sediment.mirror.plain.compare"
 local ends = require "sediment.mirror.ends"
+local errors = require "sediment.base.errors"
 local follow = require "sediment.command.copy.follow"
 local groups = require "sediment.mirror.plain.groups"
 local Journal = require "sediment.mirror.plain.journal"
@@ -60,7 +60,7 @@ function copy.define(command)
 end
 
 local NAME = "sediment copy"
-local must = check.or_throw
+local must = errors.must
 
 -- ----------------------------------------------------------------------------------------------------------------------------- copying
 
@@ -296,7 +296,7 @@ local function begin(self)
 end
 
 local function begin_and_work(self, given)
-  local done, message, code = check.catch(begin, self)
+  local done, message, code = errors.catch(begin, self)
   if not done then return nil, message, code end
   return work(self, given)
 end
@@ -350,7 +350,7 @@ end
 local function with_target(self, given, target)
   self.target = target
   self.carry_schemas = registry.carrier(self.source.store, target.store, self.registry)
-  local grown, message, code = check.catch(grow_target, self)
+  local grown, message, code = errors.catch(grow_target, self)
   if grown ~= true then return grown, message, code end
   return with_journal(self, function() return begin_and_work(self, given) end)
 end

@@ -1,7 +1,7 @@
 -- sediment delete
 local arguments = require "sediment.command.arguments"
-local call = require "sediment.admin.call"
 local check = require "sediment.base.check"
+local errors = require "sediment.base.errors"
 local formats = require "sediment.command.formats"
 local naming = require "sediment.command.keys.naming"
 local shared_tables = require "sediment.command.shared_tables"
@@ -32,7 +32,7 @@ function delete.execute(given)
     stored[key] = encode(key)
   end
   return stores.with(given, { maintains = true }, function(store)
-    local topic, key_format = call.must(store:topic(given.topic)), formats.open(store, given)
+    local topic, key_format = errors.must(store:topic(given.topic)), formats.open(store, given)
     local state, count = shared_tables.open_kv(store, given.topic), 0
     local function summary()
       return ("deleted %s from %s"):format(text.count(count, "key"), given.topic)

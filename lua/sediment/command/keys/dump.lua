@@ -3,6 +3,7 @@ local arguments = require "sediment.command.arguments"
 local call = require "sediment.admin.call"
 local core = require "sediment.core"
 local dict_values = require "sediment.table.dict_values"
+local errors = require "sediment.base.errors"
 local formats = require "sediment.command.formats"
 local json = require "sediment.command.json"
 local lookup = require "sediment.command.keys.lookup"
@@ -62,7 +63,7 @@ local function load(store, given)
       return v.value --[[@as string]], v.offset, v.timestamp, v.partition, v.deadline
     end
   end
-  local state = call.must(store:table(given.topic, {
+  local state = errors.must(store:table(given.topic, {
     at = given.at, prefix = given.prefix, key_format = given.key_format,
   }))
   local keys = {}
@@ -86,7 +87,7 @@ function dump.execute(given)
       key_format = nil
     end
     if not call.is_local(store) then
-      open_transactions.warn("sediment dump", (call.must(store:topic(given.topic))))
+      open_transactions.warn("sediment dump", (errors.must(store:topic(given.topic))))
     end
     local keys, entry = meter.run(given, function()
       local topic = value_format and store:topic(given.topic)

@@ -1,6 +1,7 @@
 -- sediment erase
 local arguments = require "sediment.command.arguments"
 local call = require "sediment.admin.call"
+local errors = require "sediment.base.errors"
 local formats = require "sediment.command.formats"
 local impact = require "sediment.command.impact"
 local json = require "sediment.command.json"
@@ -93,7 +94,7 @@ local function erase_named(store, topic, given, key_format, advance)
   -- Without a match, the report comes from keys that the format cannot have, which erases nothing.
   for _, name in ipairs(not next(names) and given.keys or {}) do names["\255" .. name] = name end
   local options = { key_format = "string", on_progress = advance } -- The keys are bytes by now.
-  local report = call.must(topic:erase(call.sorted_keys(names), options))
+  local report = errors.must(topic:erase(call.sorted_keys(names), options))
   for _, key in ipairs(report.absent) do names[key] = nil end
   for _, name in pairs(names) do is_present[name] = true end
   local absent = {}
@@ -119,7 +120,7 @@ end
 ---@param given table
 function erase.execute(given)
   return stores.with(given, { appends_to = { given.topic } }, function(store)
-    local topic, key_format = call.must(store:topic(given.topic)), formats.open(store, given)
+    local topic, key_format = errors.must(store:topic(given.topic)), formats.open(store, given)
     local report = meter.run(given, function(advance)
       return erase_named(store, topic, given, key_format, advance)
     end)

@@ -1,9 +1,9 @@
 -- sediment get
 local Spellings = require "sediment.format.spellings"
 local arguments = require "sediment.command.arguments"
-local call = require "sediment.admin.call"
 local core = require "sediment.core"
 local dict_values = require "sediment.table.dict_values"
+local errors = require "sediment.base.errors"
 local formats = require "sediment.command.formats"
 local json = require "sediment.command.json"
 local keys = require "sediment.admin.keys"
@@ -111,7 +111,7 @@ end
 ---@param given table
 function get.execute(given)
   return stores.with(given, { readonly = true }, function(store)
-    local topic = call.must(store:topic(given.topic))
+    local topic = errors.must(store:topic(given.topic))
     open_transactions.warn("sediment get", topic)
     return look_up(topic, given, formats.open(store, given))
   end)

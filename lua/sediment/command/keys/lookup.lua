@@ -5,14 +5,14 @@
 -- Writers may change the file while it is read. So its positions are noted first, and the log is
 -- replayed from there to one cut. That overrides whatever has changed, and gives one moment.
 local call = require "sediment.admin.call"
-local check = require "sediment.base.check"
 local core = require "sediment.core"
+local errors = require "sediment.base.errors"
 local same_log = require "sediment.table.shared.same_log"
 local versions = require "sediment.table.versions"
 
 local lookup = {}
 
-local must = call.must
+local must = errors.must
 local INCLUSIVE, UNLIMITED = 1, 1000000 -- csrc/table/cursor.h
 local EARLIEST_MS = -2 ^ 62
 local SMALL_OFFSETS = 50000 -- A scan of these takes less time than starting the command.
@@ -31,7 +31,7 @@ local BUDGET_BYTES, BYTES_PER_KEY = 8 * 1024 * 1024, 256
 ---@field bytes integer of the versions from the log in `found`
 
 local function require_that(condition)
-  if not condition then call.fail("resync", "the shared table cannot answer") end
+  if not condition then errors.fail("resync", "the shared table cannot answer") end
   return condition
 end
 
@@ -116,7 +116,7 @@ end
 local function with_table(topic, f)
   local map = call.is_local(topic) and core.map_open(topic)
   if not map then return nil end
-  local result, second = check.catch(function()
+  local result, second = errors.catch(function()
     local self = { topic = topic, log = core, map = map, places = {}, found = {}, bytes = 0 }
     local build = require_that(select(3, map:count()))
     self.count = must(topic:partitions())

@@ -3,6 +3,7 @@ local Spellings = require "sediment.format.spellings"
 local call = require "sediment.admin.call"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
+local errors = require "sediment.base.errors"
 local files = require "sediment.admin.files"
 local normalize = require("sediment.format.field_order").normalize
 local formats = require "sediment.command.formats"
@@ -46,11 +47,11 @@ end
 ---@return string?
 function naming.doubt(topic, seen)
   if seen.own.conflict or not seen.all.has_several then return seen.own.conflict end
-  local config = not call.is_local(topic) and call.must(topic:config())
+  local config = not call.is_local(topic) and errors.must(topic:config())
   local has_purged = config and config["cleanup.policy"]:find "compact"
-  for p = 0, config and -1 or call.must(topic:partitions()) - 1 do
+  for p = 0, config and -1 or errors.must(topic:partitions()) - 1 do
     local start, message, floor = core.bounds(topic, p)
-    has_purged = call.must(start, message, floor) <= floor or has_purged
+    has_purged = errors.must(start, message, floor) <= floor or has_purged
   end
   return has_purged and Spellings.PURGED or nil
 end
@@ -86,17 +87,17 @@ function naming.spellings(topic, format, given, store)
     if name then found[key] = is_wanted[normalize(name)] end
   end)
   scan_files(store, given.topic, function(key)
-    local name, message, code = check.catch(formats.key_text, format, key)
+    local name, message, code = errors.catch(formats.key_text, format, key)
     -- The log no longer has such a key, so it need not fit the format.
     if code == "invalid_record" then return end
-    found[key] = is_wanted[normalize(call.must(name, message, code))]
+    found[key] = is_wanted[normalize(errors.must(name, message, code))]
   end)
   local by_name = {}
   for key, name in pairs(found) do
     local own = by_name[name] or Spellings.new()
     by_name[name] = own
     own:add(format, key)
-    if own.conflict then call.fail("invalid_record", AMBIGUOUS, name, own.conflict) end
+    if own.conflict then errors.fail("invalid_record", AMBIGUOUS, name, own.conflict) end
   end
   return found
 end
@@ -132,7 +133,7 @@ function naming.hint(topic, format, names, limit)
   end
   keys.scan(topic, QUIET, function(_, _, key, value)
     if key and format then
-      local text = check.catch(format.text, key)
+      local text = errors.catch(format.text, key)
       -- A window's inner key may have a format of its own.
       local fits = text and not (format.name:find ":string$" and appearance(text))
       hint = not fits and MISFIT:format(format.name) or nil
@@ -169,7 +170,7 @@ end
 ---@param name string
 ---@return string
 function naming.advice(topic, format, name)
-  local hint = check.catch(naming.hint, topic, format, { name }, 100)
+  local hint = errors.catch(naming.hint, topic, format, { name }, 100)
   return hint and "; " .. hint or ""
 end
 

@@ -1,8 +1,8 @@
 -- sediment put
 local arguments = require "sediment.command.arguments"
-local call = require "sediment.admin.call"
 local core = require "sediment.core"
 local dict_values = require "sediment.table.dict_values"
+local errors = require "sediment.base.errors"
 local formats = require "sediment.command.formats"
 local kv = require "sediment.table.kv"
 local shared_tables = require "sediment.command.shared_tables"
@@ -16,7 +16,7 @@ put.description = [[
 Sets KEY to VALUE, as store:kv does, and creates a missing store and topic. Rejects a topic whose
 retention can delete live keys. Write -- before a key or value that starts with a dash.]]
 
-local must = call.must
+local must = errors.must
 local CHUNK_BYTES = 65536
 local FRAMING_BYTES = 128 -- at most, for a batch of one record with a deadline
 
@@ -40,11 +40,13 @@ local function read_stdin(limit)
   local chunks, size = {}, 0
   repeat
     local chunk, message = io.stdin:read(CHUNK_BYTES)
-    if message then call.fail("io", "stdin: %s", message) end
+    if message then errors.fail("io", "stdin: %s", message) end
     chunks[#chunks + 1], size = chunk, size + #(chunk or "")
   until not chunk or size > limit
   -- That is what a pipeline delivers if its producer has failed.
-  if size == 0 then call.fail("io", "stdin is empty; to store an empty value, pass '' as VALUE") end
+  if size == 0 then
+    errors.fail("io", "stdin is empty; to store an empty value, pass '' as VALUE")
+  end
   return table.concat(chunks)
 end
 
@@ -62,7 +64,7 @@ local function value_of(given, topic)
   end
   value = formats.encoder(given.value_format, "value", "usage")(value) --[[@as string]]
   if #value > limit then
-    call.fail("too_large", "the record is too large: max.message.bytes is %.0f", max)
+    errors.fail("too_large", "the record is too large: max.message.bytes is %.0f", max)
   end
   return value
 end
@@ -86,7 +88,7 @@ function put.execute(given)
       text.complain("sediment put", ("created the compacted topic '%s'"):format(given.topic))
     end
     if not given.value_format and dict_values.are_in(state) then
-      call.fail("policy", "topic '%s': %s, or pass --value-format string to store VALUE as it is",
+      errors.fail("policy", "topic '%s': %s, or pass --value-format string to store VALUE as it is",
         given.topic, dict_values.ADVICE)
     end
     must(state:put(given.key, value, { ttl = given.ttl }))

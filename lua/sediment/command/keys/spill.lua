@@ -1,8 +1,8 @@
 -- Groups the versions of keys by hash in an anonymous temporary file, so that they can be compared
 -- one bucket at a time. The file holds no values. A bucket is read from newest to oldest: each
 -- chunk has its entries in that order, and points to the previous chunk.
-local call = require "sediment.admin.call"
-local partitioner = require "sediment.base.partitioner"
+local errors = require "sediment.base.errors"
+local partitioner = require "sediment.topic.partitioner"
 
 local RECORDS_PER_BUCKET, MAX_BUCKETS, CHUNK_BYTES = 8192, 1021, 4096
 
@@ -17,7 +17,7 @@ Spill.__index = Spill
 ---@param message? string
 ---@return any
 local function checked(result, message)
-  if not result then call.fail("temporary_file", "%s", message or "it is truncated") end
+  if not result then errors.fail("temporary_file", "%s", message or "it is truncated") end
   return result
 end
 

@@ -1,8 +1,8 @@
 -- Reads the state of a topic with many deleted keys. A state table holds each key until it reaches
 -- the tombstone; this finds the surviving keys in a temporary file first, and then their values.
 local call = require "sediment.admin.call"
-local check = require "sediment.base.check"
 local core = require "sediment.core"
+local errors = require "sediment.base.errors"
 local history = require "sediment.table.history"
 local keys = require "sediment.admin.keys"
 local Spill = require "sediment.command.keys.spill"
@@ -10,7 +10,7 @@ local text = require "sediment.command.text"
 
 local survivors = {}
 
-local must = call.must
+local must = errors.must
 local BUDGET_BYTES, BYTES_PER_KEY = 2 * 1024 * 1024, 256
 
 ---@class sediment.state_query
@@ -82,7 +82,7 @@ end
 function survivors.read(store, query)
   local topic = store:topic(query.topic)
   if not topic then return nil end
-  local winners, message, code = check.catch(read, topic, query)
+  local winners, message, code = errors.catch(read, topic, query)
   if code == "temporary_file" then
     local warning = "warning: cannot use a temporary file (%s), so deleted keys take memory"
     text.complain("sediment dump", warning:format(message))

@@ -1,6 +1,6 @@
 -- sediment metrics
 local arguments = require "sediment.command.arguments"
-local call = require "sediment.admin.call"
+local errors = require "sediment.base.errors"
 local json = require "sediment.command.json"
 local label_error = require("sediment.admin.metrics").label_error
 local stores = require "sediment.command.stores"
@@ -50,13 +50,13 @@ function metrics.execute(given)
   if not labels then return nil, "--label: " .. message, "usage" end
   return stores.with(given, { readonly = true }, function(store)
     if given.json then
-      for line in call.must(store:metrics()):gmatch "\n([^#\n][^\n]*)" do
+      for line in errors.must(store:metrics()):gmatch "\n([^#\n][^\n]*)" do
         local sample = parse_sample(line)
         sample.labels = next(labels) and labels
         json.print(sample)
       end
     else
-      io.stdout:write((call.must(store:metrics { labels = labels })))
+      io.stdout:write((errors.must(store:metrics { labels = labels })))
     end
     return 0
   end)

@@ -3,6 +3,7 @@ local arguments = require "sediment.command.arguments"
 local call = require "sediment.admin.call"
 local capacity = require "sediment.admin.capacity"
 local core = require "sediment.core"
+local errors = require "sediment.base.errors"
 local group_status = require "sediment.admin.group_status"
 local meter = require "sediment.command.meter"
 local mirrors = require "sediment.admin.mirrors"
@@ -17,7 +18,7 @@ Writes one self-contained page with each partition's segments on a time axis, th
 boundary, consumer positions, mirrors, queues, disk use against the plan, and the explanations. It
 contains no keys or values.]]
 
-local must = call.must
+local must = errors.must
 
 ---@param command table
 function report.define(command)
@@ -56,7 +57,7 @@ end
 ---@return table plan with a config, an explanation and positions for each topic
 local function gather(store, advance)
   if not call.is_local(store) then
-    call.fail("unsupported", "a Kafka cluster does not report its segments; try `sediment plan`")
+    errors.fail("unsupported", "a Kafka cluster does not report its segments; try `sediment plan`")
   end
   local plan, positions = capacity.plan(store)
   plan.now, plan.groups_at_risk = core.now(store), without_internal_groups(plan.groups_at_risk)

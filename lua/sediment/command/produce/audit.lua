@@ -3,12 +3,13 @@ local Reader = require "sediment.changelog.reader"
 local check = require "sediment.base.check"
 local columns = require "sediment.changelog.columns"
 local core = require "sediment.core"
+local errors = require "sediment.base.errors"
 local field_order = require "sediment.format.field_order"
 local formats = require "sediment.command.formats"
 local keys = require "sediment.admin.keys"
 local position = require "sediment.changelog.position"
 
-local must = check.or_throw
+local must = errors.must
 
 local TAIL = 100
 local ALTERED = "the table's columns have changed; rows keep the old ones until their next event"
@@ -45,7 +46,7 @@ end
 ---@return sediment.load_audit
 function Audit.new(sink)
   -- A producer on a cluster may lack the permission to read.
-  local stored = check.catch(last_stored, sink.topic) or {}
+  local stored = errors.catch(last_stored, sink.topic) or {}
   return setmetatable({ sink = sink, stored = stored, firsts = {} }, Audit)
 end
 
@@ -94,7 +95,7 @@ local function find_unlisted(self, truncations)
   sink:finish()
   local key_format = formats.open(sink.store, sink.given)
   keys.scan(sink.topic, { on_progress = function() end }, function(_, _, stored, value, ms)
-    local key = check.catch(formats.key_text, key_format, stored)
+    local key = errors.catch(formats.key_text, key_format, stored)
     if not key then return end
     local at = truncations:position(key)
     local is_older = at and position.predates(at, snapshot.at) or not at and ms < (snapshot.ms or 0)
@@ -108,7 +109,7 @@ end
 function Audit:finish(truncations)
   if self.defaulted then self.sink:warn(columns.DEFAULTED, self.defaulted) end
   if not self.snapshot then return end
-  local key, message, code = check.catch(find_unlisted, self, truncations)
+  local key, message, code = errors.catch(find_unlisted, self, truncations)
   if key then self.sink:warn(UNLISTED, check.shown(key)) end
   if code then self.sink:warn("cannot check the topic's rows against the snapshot: %s", message) end
 end

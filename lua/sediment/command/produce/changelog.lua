@@ -2,12 +2,11 @@
 local Audit = require "sediment.command.produce.audit"
 local Reader = require "sediment.changelog.reader"
 local Truncations = require "sediment.command.produce.truncations"
-local call = require "sediment.admin.call"
 local changes = require "sediment.command.produce.changes"
-local check = require "sediment.base.check"
 local complain = require("sediment.command.text").complain
 local core = require "sediment.core"
 local dumps = require "sediment.command.produce.dumps"
+local errors = require "sediment.base.errors"
 local fields = require "sediment.command.produce.fields"
 local formats = require "sediment.command.formats"
 local keys = require "sediment.changelog.keys"
@@ -160,8 +159,9 @@ end
 local function stored_row(load, key)
   local sink = load.sink
   sink:finish()
-  load.rows = load.rows or call.must(sink.store:table(sink.given.topic, { shared = sink.is_local }))
-  call.must(load.rows:update())
+  load.rows = load.rows
+    or errors.must(sink.store:table(sink.given.topic, { shared = sink.is_local }))
+  errors.must(load.rows:update())
   local _, value_format = formats.open(sink.store, sink.given)
   return formats.value_text(value_format, load.rows:get(sink.encode_key(key)), 0, 0)
 end
@@ -297,7 +297,7 @@ end
 
 local function is_applicable(load, change)
   local sink = load.sink
-  local key, parts = check.catch(record_key, load, change)
+  local key, parts = errors.catch(record_key, load, change)
   parts = key and parts or nil
   if sink.given.table then
     local origin = origin_of(load, change, parts)

@@ -2,10 +2,12 @@
 local Reader = require "sediment.changelog.reader"
 local core = require "sediment.core"
 local dumps = require "sediment.command.produce.dumps"
+local errors = require "sediment.base.errors"
 local json_members = require "sediment.command.produce.json_members"
-local must = require("sediment.base.check").or_throw
 local registry = require "sediment.registry"
 local text = require "sediment.changelog.text"
+
+local must = errors.must
 
 local changes = {}
 

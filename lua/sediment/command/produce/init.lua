@@ -1,8 +1,7 @@
 -- sediment produce
 local arguments = require "sediment.command.arguments"
-local call = require "sediment.admin.call"
-local check = require "sediment.base.check"
 local core = require "sediment.core"
+local errors = require "sediment.base.errors"
 local formats = require "sediment.command.formats"
 local meter = require "sediment.command.meter"
 local notices = require "sediment.command.notices"
@@ -99,7 +98,7 @@ local function pump(sink, file, advance)
   local check_retention = overdue.watch(complain, (stores.path(sink.given)))
   local source
   source = Source.new(file, function()
-    if core.caught_signal() then call.fail("signal", "stopped by a signal") end
+    if core.caught_signal() then errors.fail("signal", "stopped by a signal") end
     sink:poll(0)
     if not source.size then check_retention() end
     advance(source.bytes, source.size, text.count(sink.count, "record"))
@@ -136,17 +135,17 @@ local function run(store, given, file)
       given.topic
     ) .. KEEP_KEYS
   end
-  local sink = Sink.new(store, call.must(topic, message, code), given)
+  local sink = Sink.new(store, errors.must(topic, message, code), given)
   warn_about_options(given, sink.config)
   local metered = { command = "produce", quiet = given.quiet or core.is_terminal(file) }
   ttl.explain(given)
   core.catch_signals()
-  local _, problem = check.catch(
+  local _, problem = errors.catch(
     meter.run,
     metered,
     function(advance) return pump(sink, file, advance) end
   )
-  problem = select(2, check.catch(sink.finish, sink)) or problem
+  problem = select(2, errors.catch(sink.finish, sink)) or problem
   if given.table and sink.other_table and sink.count == 0 and not problem then
     problem = ("the input has no table '%s', but has '%s'"):format(given.table, sink.other_table)
   end

@@ -1,6 +1,6 @@
 -- --format lines: each line that is not blank is a record.
-local call = require "sediment.admin.call"
 local core = require "sediment.core"
+local errors = require "sediment.base.errors"
 local fields = require "sediment.command.produce.fields"
 local unicode = require "sediment.base.unicode"
 
@@ -33,7 +33,7 @@ local function append_chunk(sink, chunk, from)
     local lines, records, rest, message, code =
       core.append_lines(sink.topic, chunk, given.partition, from, key, delimiter, given.tombstones)
     sink.line, sink.count = sink.line + lines - (rest and 0 or 1), sink.count + records
-    return call.must(rest, message, code)
+    return errors.must(rest, message, code)
   end
   while true do
     local stop = chunk:find("\n", from, true)

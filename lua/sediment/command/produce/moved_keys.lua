@@ -2,6 +2,7 @@
 -- table. Only a key with records in several partitions can be one.
 local check = require "sediment.base.check"
 local Spill = require "sediment.command.keys.spill"
+local errors = require "sediment.base.errors"
 local versions = require "sediment.table.versions"
 
 local SPILL_RECORDS = 2 ^ 20 -- The input's size is unknown. This one needs about 1 MB of buffers.
@@ -37,7 +38,7 @@ function MovedKeys:add(p, key, value, timestamp)
   self.partition = self.partition or p
   self.has_several = self.has_several or p ~= self.partition
   if self.failure then return end
-  self.failure = select(2, check.catch(record, self, p, key, value, timestamp))
+  self.failure = select(2, errors.catch(record, self, p, key, value, timestamp))
 end
 
 local function find_stale(spill)
@@ -59,7 +60,7 @@ end
 function MovedKeys:warning()
   if not self.has_several then return nil end
   local key, failure = nil, self.failure
-  if not failure then key, failure = check.catch(find_stale, self.spill) end
+  if not failure then key, failure = errors.catch(find_stale, self.spill) end
   if failure then return UNCHECKED:format(failure) end
   return key and MOVED:format(check.shown(key))
 end

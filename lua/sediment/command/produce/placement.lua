@@ -1,6 +1,6 @@
 -- Whether a dump has all events of each row in one partition. It does not say how many partitions
 -- its topic had, so this keeps the numbers that explain where every key is.
-local partitioner = require "sediment.base.partitioner"
+local partitioner = require "sediment.topic.partitioner"
 local registry = require "sediment.registry"
 
 local PARTITIONS_MAX = 4096

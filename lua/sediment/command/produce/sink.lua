@@ -1,6 +1,7 @@
 -- Appends the records of `produce` and counts them. On a cluster they are sent asynchronously.
 local call = require "sediment.admin.call"
 local core = require "sediment.core"
+local errors = require "sediment.base.errors"
 local formats = require "sediment.command.formats"
 local MovedKeys = require "sediment.command.produce.moved_keys"
 local Order = require "sediment.command.produce.order"
@@ -31,7 +32,7 @@ local text = require "sediment.command.text"
 local Sink = {}
 Sink.__index = Sink
 
-local must = call.must
+local must = errors.must
 local EARLY_DEADLINE_MS = 1e11 -- Any time in seconds is below this.
 local IN_FLIGHT_RECORDS, IN_FLIGHT_BYTES = 20000, 32 * 1024 * 1024
 
@@ -65,7 +66,7 @@ end
 --- Stops at the current row.
 ---@param format string
 ---@param ... any
-function Sink.reject(format, ...) call.fail("invalid_record", format, ...) end
+function Sink.reject(format, ...) errors.fail("invalid_record", format, ...) end
 
 --- Shows each kind of warning once.
 ---@param format string
@@ -94,7 +95,7 @@ function Sink:poll(timeout_ms)
   must(self.store:deliver(timeout_ms))
   if not self.failure then return end
   self.line = self.failure.line
-  call.fail(self.failure.code, "%s", self.failure.message)
+  errors.fail(self.failure.code, "%s", self.failure.message)
 end
 
 ---@param self table

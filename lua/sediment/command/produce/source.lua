@@ -1,6 +1,6 @@
 -- The input of `produce` as a stream of UTF-8, from a file or from a pipe that may pause.
-local call = require "sediment.admin.call"
 local core = require "sediment.core"
+local errors = require "sediment.base.errors"
 local unicode = require "sediment.base.unicode"
 
 ---@class sediment.input
@@ -43,7 +43,7 @@ end
 ---@param head string
 local function detect(self, head)
   for signature, what in pairs(SIGNATURES) do
-    if head:find(signature) then call.fail("unsupported", "the input is %s", what) end
+    if head:find(signature) then errors.fail("unsupported", "the input is %s", what) end
   end
   if head:find "^\255\254" or head:find "^%Z%z%Z%z" then self.high = 1 end
   if head:find "^\254\255" or head:find "^%z%Z%z%Z" then self.high = 0 end
@@ -76,7 +76,7 @@ local function from_utf16(self, bytes)
   self.held = bytes:sub(2 * #units + 1)
   local converted = unicode.from_utf16(units)
   if not converted or self.ended and self.held ~= "" then
-    call.fail("corrupt", "the input starts as UTF-16 but is not valid UTF-16")
+    errors.fail("corrupt", "the input starts as UTF-16 but is not valid UTF-16")
   end
   return converted or ""
 end
@@ -85,7 +85,7 @@ end
 ---@return string text empty if the input is idle or has ended
 local function poll(self)
   self.on_read()
-  local chunk = call.must(core.read_available(self.file, IDLE_MS))
+  local chunk = errors.must(core.read_available(self.file, IDLE_MS))
   local bytes = self.held == "" and chunk or (self.held .. (chunk or ""))
   self.ended, self.bytes, self.held = not chunk, self.bytes + #(chunk or ""), ""
   if not self.started then

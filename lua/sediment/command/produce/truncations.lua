@@ -2,9 +2,8 @@
 -- several partitions it can follow newer rows and precede older ones.
 --
 -- Memory is bounded: it has the positions of the latest keys, and the timestamps tell the rest.
-local call = require "sediment.admin.call"
-local check = require "sediment.base.check"
 local dumps = require "sediment.command.produce.dumps"
+local errors = require "sediment.base.errors"
 local formats = require "sediment.command.formats"
 local placement = require "sediment.command.produce.placement"
 local position = require "sediment.changelog.position"
@@ -65,7 +64,7 @@ function Truncations:admit(key, at, change)
   local has_moved = latest and position.partition(latest) ~= position.partition(at)
   self.is_spread = self.is_spread or not at:find "^0:"
   local dump = change.dump or {}
-  local bytes = dump.partition and check.catch(dumps.key, self.sink, dump)
+  local bytes = dump.partition and errors.catch(dumps.key, self.sink, dump)
   local is_in_place = self.is_in_place(bytes, tonumber(dump.partition or ""))
   if not latest and self.has_forgotten and self.is_spread then
     if self.has_new_keys then self.sink.reject(MOVED) end
@@ -98,7 +97,7 @@ function Truncations:apply(at, change, timestamp)
   if sink.given.partition then sink.reject "a truncation cannot be applied with --partition" end
   sink:finish()
   local keys_only = { decode = function() return true end }
-  local state = call.must(sink.store:table(sink.given.topic, keys_only))
+  local state = errors.must(sink.store:table(sink.given.topic, keys_only))
   local key_format = formats.open(sink.store, sink.given)
   for stored in state:pairs() do
     local key = assert(formats.key_text(key_format, stored))

@@ -2,6 +2,7 @@
 local arguments = require "sediment.command.arguments"
 local call = require "sediment.admin.call"
 local core = require "sediment.core"
+local errors = require "sediment.base.errors"
 local json = require "sediment.command.json"
 local meter = require "sediment.command.meter"
 local stores = require "sediment.command.stores"
@@ -13,7 +14,7 @@ compact.description = [[
 Compacts the closed segments; min.compaction.lag.ms still applies. Maintenance deletes the replaced
 files after file.delete.delay.ms.]]
 
-local must = call.must
+local must = errors.must
 
 ---@param command table
 function compact.define(command)

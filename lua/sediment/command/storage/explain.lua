@@ -2,6 +2,7 @@
 local arguments = require "sediment.command.arguments"
 local call = require "sediment.admin.call"
 local core = require "sediment.core"
+local errors = require "sediment.base.errors"
 local json = require "sediment.command.json"
 local loss = require "sediment.admin.loss"
 local meter = require "sediment.command.meter"
@@ -16,7 +17,7 @@ For each run of segments, or for the records of one key, shows the rule that ret
 will be removed if nothing more is appended, and the setting that would change that. It changes
 nothing. On a cluster, only --set retention.ms is supported.]]
 
-local must = call.must
+local must = errors.must
 local QUEUE = "The queue of group '%s' has copies of %s in topic '%s'. A copy stays there "
   .. "until its task is finished and that topic is compacted."
 local TIERS = { ["local"] = "local", both = "local and remote", remote = "remote" }
@@ -128,7 +129,7 @@ local function on_cluster(store, topic, given, set)
   local ms = set["retention.ms"]
   if not ms or next(set, (next(set))) or given.key or given.partition then
     local reason = "a Kafka cluster does not report its segments"
-    call.fail("unsupported", "%s, so only --set retention.ms=... works, and only alone", reason)
+    errors.fail("unsupported", "%s, so only --set retention.ms=... works, and only alone", reason)
   end
   local deletes = ms >= 0 and has_retention(topic, set)
   local cuts = loss.cuts_by_time(topic, deletes and os.time() * 1000 - ms or 0)

@@ -1,6 +1,6 @@
 -- sediment import
 local arguments = require "sediment.command.arguments"
-local call = require "sediment.admin.call"
+local errors = require "sediment.base.errors"
 local json = require "sediment.command.json"
 local meter = require "sediment.command.meter"
 local notices = require "sediment.command.notices"
@@ -15,7 +15,7 @@ import.description = [[
 Verifies and copies DIR into a partition that has never had records. A missing store or topic is
 created. Create the topic first if it needs other configs than the defaults.]]
 
-local must = call.must
+local must = errors.must
 
 ---@param command table
 function import.define(command)

@@ -1,7 +1,7 @@
 -- sediment segments
 local arguments = require "sediment.command.arguments"
-local call = require "sediment.admin.call"
 local core = require "sediment.core"
+local errors = require "sediment.base.errors"
 local files = require "sediment.admin.files"
 local json = require "sediment.command.json"
 local stores = require "sediment.command.stores"
@@ -10,7 +10,7 @@ local units = require "sediment.admin.units"
 
 local segments = { summary = "List a topic's segments or batches." }
 
-local must = call.must
+local must = errors.must
 
 ---@param command table
 function segments.define(command)

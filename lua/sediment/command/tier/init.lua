@@ -1,6 +1,7 @@
 -- sediment tier
 local arguments = require "sediment.command.arguments"
 local call = require "sediment.admin.call"
+local errors = require "sediment.base.errors"
 local json = require "sediment.command.json"
 local meter = require "sediment.command.meter"
 local stores = require "sediment.command.stores"
@@ -14,7 +15,7 @@ Shows what each tiered partition has uploaded, what is pending, and whether its 
 Only --claim contacts the tier. To set one up, run `sediment defaults --set remote.storage.url=URL`
 and `sediment topics TOPIC --set remote.storage.enable=true`.]]
 
-local must = call.must
+local must = errors.must
 local NO_TIER = "the store has no remote tier; set one with "
   .. "`sediment defaults --set remote.storage.url=URL`"
 

@@ -1,6 +1,7 @@
 -- sediment restore
 local arguments = require "sediment.command.arguments"
 local check = require "sediment.base.check"
+local errors = require "sediment.base.errors"
 local json = require "sediment.command.json"
 local meter = require "sediment.command.meter"
 local sediment = require "sediment"
@@ -44,7 +45,7 @@ end
 function restore.execute(given)
   -- The message omits the argument, since a misplaced URL may contain credentials.
   if given.to:find "://" then return nil, "DIR must be a local directory, not a URL", "usage" end
-  check.or_throw(stores.place(given.to))
+  errors.must(stores.place(given.to))
   local valid, partitions, message, code =
     pcall(meter.run, given, function() return sediment.restore(given.url, given.to) end)
   if not valid then return nil, check.bare(partitions):gsub("^option '.-'", "URL"), "usage" end

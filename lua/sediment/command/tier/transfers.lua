@@ -1,6 +1,5 @@
 -- Measures what `sediment maintain` moves to the remote tier.
-local call = require "sediment.admin.call"
-local check = require "sediment.base.check"
+local errors = require "sediment.base.errors"
 local text = require "sediment.command.text"
 local tiering = require "sediment.admin.tiering"
 
@@ -13,7 +12,7 @@ function transfers.snapshot(store)
   if not store:tier() then return nil end
   local list = {}
   for _, name in ipairs(store:topics() or {}) do
-    check.catch(function() tiering.add_partitions(list, name, call.must(store:topic(name))) end)
+    errors.catch(function() tiering.add_partitions(list, name, errors.must(store:topic(name))) end)
   end
   return list
 end

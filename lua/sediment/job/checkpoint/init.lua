@@ -3,12 +3,12 @@
 -- The records come from a source without a group, which reads every partition. The group's commits
 -- only mirror the checkpoint, for monitoring. Failures are raised as error objects.
 local core = require "sediment.core"
-local check = require "sediment.base.check"
 local anchors = require "sediment.job.checkpoint.anchors"
 local Budget = require "sediment.job.checkpoint.budget"
 local Committer = require "sediment.job.committer"
 local Expiry = require "sediment.job.expiry"
 local Fields = require "sediment.job.checkpoint.fields"
+local errors = require "sediment.base.errors"
 local inputs = require "sediment.job.checkpoint.inputs"
 local keyed = require "sediment.job.keyed"
 local location = require "sediment.job.checkpoint.location"
@@ -16,7 +16,7 @@ local proposal = require "sediment.job.checkpoint.proposal"
 local resume = require "sediment.job.checkpoint.resume"
 local saved_marks = require "sediment.format.saved_marks"
 
-local must, position_of = check.or_throw, inputs.position
+local must, position_of = errors.must, inputs.position
 
 local NEVER = 2 ^ 53 - 1 -- A purge floor that no log reaches: maintenance leaves the file alone.
 local KEEP_ALIVE_MS = 15000 -- A broker's offsets.retention.minutes is at least 1.
@@ -92,7 +92,8 @@ local function seek(self, saved)
   -- The source detects changes from its seek on; this covers the time since the checks.
   for _, input in ipairs(self.location.kind == "store" and self.location.inputs() or {}) do
     local position = position_of(self.positions, input)
-    must(nil, position and inputs.obstacle(input, position, 0), "resync")
+    local obstacle = position and inputs.obstacle(input, position, 0)
+    if obstacle then errors.fail("resync", obstacle) end
   end
 end
 
@@ -138,7 +139,7 @@ function Checkpoint:resume(saved)
     local commit = (commits[input.topic] or {})[input.partition]
     local offset = self:committed(input.topic, input.partition)
     local is_ahead = commit and commit.offset > offset and commit.offset <= input.log_end
-    if is_ahead and check.catch(has_record, self, input, offset, commit.offset) then
+    if is_ahead and errors.catch(has_record, self, input, offset, commit.offset) then
       return self.notify(OLDER:format(input.topic, input.partition, offset, commit.offset - 1))
     end
   end
@@ -177,7 +178,7 @@ function Checkpoint:begin(state)
   local on_record, upgrade = self:handler(script, state)
   if upgrade and self.edited then
     local done, message, code = script:call(upgrade)
-    if not done then must(nil, message .. "\n  in init", code) end
+    if not done then errors.fail(code, message .. "\n  in init") end
   end
   if is_urgent then self:commit() end
   self.from = nil
@@ -279,8 +280,8 @@ function Checkpoint:read(max, timeout_ms)
   for _, span in ipairs(list) do
     local position, buffer = self:position(span.topic, span.partition), self.source.buffer
     if buffer:offset(span.first) < (self.read_to[position] or position.offset) then
-      must(nil, ("%s-%d was truncated or recreated"):format(span.topic, span.partition),
-        "offset_out_of_range")
+      errors.fail("offset_out_of_range", "%s-%d was truncated or recreated",
+        span.topic, span.partition)
     end
     position.witness = inputs.witness(buffer:record(span.last))
     self.read_to[position] = position.witness.offset + 1
@@ -330,7 +331,7 @@ end
 local function check_directory(self)
   local input = self.location.inputs()[1]
   if input.floor < inputs.checked(assert(position_of(self.positions, input))) then return end
-  must(nil, "resync: " .. input.name .. " was compacted while it was being read", "resync")
+  errors.fail("resync", "resync: " .. input.name .. " was compacted while it was being read")
 end
 
 --- Whether a tick or a hook has left anything to save.
@@ -382,9 +383,9 @@ end
 --- The run is no member of its group, so a broker expires the offsets that it does not commit.
 function Checkpoint:keep_alive()
   if self.location.kind ~= "cluster" or now_ms(self) < (self.keep_alive_at or 0) then return end
-  local _, message, code = check.catch(self.recommit, self)
+  local _, message, code = errors.catch(self.recommit, self)
   self.keep_alive_at = now_ms(self) + KEEP_ALIVE_MS
-  if code == "fenced" and self.holds_output then must(nil, message, code) end
+  if code == "fenced" and self.holds_output then errors.fail(code, message) end
   if message then self.notify("warning: cannot renew the group's offsets: " .. message) end
 end
 

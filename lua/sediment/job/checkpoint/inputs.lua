@@ -1,7 +1,9 @@
 -- Describes the partitions that a checkpointed run reads, and decides whether a saved position in
 -- one is still valid. Failures are raised as error objects.
 local core = require "sediment.core"
-local must = require("sediment.base.check").or_throw
+local errors = require "sediment.base.errors"
+
+local must = errors.must
 
 local inputs = {}
 

@@ -3,12 +3,13 @@
 local address = require "sediment.base.address"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
+local errors = require "sediment.base.errors"
 local inputs = require "sediment.job.checkpoint.inputs"
 local source = require "sediment.job.source"
 
 local location = {}
 
-local must = check.or_throw
+local must = errors.must
 
 ---@class sediment.checkpoint.location
 ---@field kind "store"|"cluster"|"directory"
@@ -26,7 +27,7 @@ local function default_directory()
   local base, home = os.getenv "XDG_STATE_HOME" or "", os.getenv "HOME" or ""
   if not base:find "^/" then
     if not home:find "^/" then
-      must(nil, "checkpoint: there is no home directory; pass --state-dir DIR", "usage")
+      errors.fail("usage", "checkpoint: there is no home directory; pass --state-dir DIR")
     end
     core.make_folder(home .. "/.local")
     base = home .. "/.local/state"
@@ -38,7 +39,7 @@ end
 ---@param dir? string
 local function open_state_directory(dir)
   if dir and (address.is_cluster(dir) or address.wrong(dir)) then
-    must(nil, ("--state-dir: a local directory expected, got '%s'"):format(dir), "usage")
+    errors.fail("usage", ("--state-dir: a local directory expected, got '%s'"):format(dir))
   end
   local options = { background = false, mode = "0700" }
   local store, message, code = core.open(dir or default_directory(), options)
@@ -50,8 +51,8 @@ end
 local function require_no_members(store, group)
   local known, message, code = store:group(group)
   if code == "not_found" or must(known, message, code).members == 0 then return end
-  must(nil, ("group '%s' is busy: a run with a checkpoint cannot share it with other members")
-    :format(group), "busy")
+  errors.fail("busy",
+    "group '%s' is busy: a run with a checkpoint cannot share it with other members", group)
 end
 
 ---@param store sediment.store
@@ -98,7 +99,7 @@ end
 function location.of_directory(from, group, given)
   local dir = core.real_path(given.partition) or assert(given.partition)
   if given.state_dir and is_within(given.state_dir, dir) then
-    must(nil, "--state-dir must be outside the partition directory", "usage")
+    errors.fail("usage", "--state-dir must be outside the partition directory")
   end
   return {
     kind = "directory", store = open_state_directory(given.state_dir), name = dir .. "\0" .. group,

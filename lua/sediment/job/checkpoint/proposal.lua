@@ -3,8 +3,10 @@
 -- the proposal then replaces the checkpoint. Failures are raised as error objects.
 local core = require "sediment.core"
 local crash_points = require "sediment.base.crash_points"
-local job_commit = require "sediment.base.job_commit"
-local must = require("sediment.base.check").or_throw
+local errors = require "sediment.base.errors"
+local job_commit = require "sediment.metadata.job_commit"
+
+local must = errors.must
 
 local proposal = {}
 

@@ -2,11 +2,12 @@
 -- user's data: it is discarded unasked only if the log can rebuild it. Failures are raised as error
 -- objects.
 local check = require "sediment.base.check"
+local errors = require "sediment.base.errors"
 local inputs = require "sediment.job.checkpoint.inputs"
 
 local resume = {}
 
-local must = check.or_throw
+local must = errors.must
 
 local SETTINGS = { "schema", "topics", "isolation", "key", "key_format", "format" }
 local STOP = [[
@@ -76,7 +77,7 @@ end
 local function loss_of(run, saved)
   if saved.incomplete_log then return "it was kept after input records had been removed" end
   for topic, partitions in pairs(saved.positions) do
-    local list, message, code = check.catch(run.location.inputs, { topic })
+    local list, message, code = errors.catch(run.location.inputs, { topic })
     local existing = {}
     if code ~= "unknown_topic" then must(list, message, code) end
     for _, input in ipairs(list or {}) do
@@ -117,7 +118,7 @@ local function discard_corrupt(run, message)
   local reason = "the checkpoint is corrupt (" .. message .. ")"
   for _, input in ipairs(run.backlog) do
     local loss = inputs.loss(input, 0, run.script.rebuild == false)
-    must(nil, loss and STOP:format(reason, loss, RESTORE), "corrupt")
+    if loss then errors.fail("corrupt", STOP, reason, loss, RESTORE) end
   end
   must(nil, run.options.keep_state and "--keep-state: " .. reason or nil, "corrupt")
   return reason
@@ -158,7 +159,8 @@ function resume.load(run, interruption)
   if setting == "schema" and not run.options.keep_state then return nil, reason end
   local loss = loss_of(run, saved)
   if not run.options.keep_state then
-    return must(nil, loss and STOP:format(reason, loss, KEEP), "policy"), reason
+    if loss then errors.fail("policy", STOP, reason, loss, KEEP) end
+    return nil, reason
   end
   saved.incomplete_log = loss and true
   adapt(run, saved)

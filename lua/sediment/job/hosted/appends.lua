@@ -1,9 +1,11 @@
 -- The calls of append_async that a job's script has made. The job commits only after those have
 -- succeeded, and does not depend on the appends of the rest of the program.
 local deep_copy = require "sediment.base.deep_copy"
-local must = require("sediment.base.check").or_throw
-local pending = require "sediment.base.pending"
+local errors = require "sediment.base.errors"
+local pending = require "sediment.topic.pending"
 local transient = require "sediment.base.transient"
+
+local must = errors.must
 
 local FAILED = "append_async failed: "
 local FOREIGN_CALLBACK = "an on_done of the program has raised an error: "

@@ -5,6 +5,7 @@ local Scheduler = require "sediment.scheduler"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
 local ends = require "sediment.job.ends"
+local errors = require "sediment.base.errors"
 local fiber_id = require "sediment.scheduler.fiber_id"
 local job_status = require "sediment.local.job_status"
 local new_host = require "sediment.job.hosted.host"
@@ -12,7 +13,7 @@ local watch_outer_writes = require "sediment.job.hosted.outer_writes"
 local offsets = require "sediment.local.offsets"
 local runner = require "sediment.job.runner"
 
-local must = check.or_throw
+local must = errors.must
 
 local STANDBY_MS, AWAITED_MS, REPORT_MS, WARNINGS_MAX = 250, 10, 1000, 10
 local LEAST_MS = 20
@@ -203,7 +204,7 @@ end
 
 local function open_run(self)
   if not lead(self) then return end
-  local _, message, code = check.catch(input_topics, self)
+  local _, message, code = errors.catch(input_topics, self)
   -- In the background, another worker or a mirror may be about to create the input.
   if code == "unknown_topic" and self.scheduler ~= Scheduler.blocking then
     set_retrying(self, message, code)
@@ -268,7 +269,7 @@ local function work(self, is_awaited, until_ms)
   if self.run then announce(self) end
   local run, is_new = self.run, is_awaited and not self.goal
   if is_new then
-    local topics = run and run.source.topics or check.catch(input_topics, self)
+    local topics = run and run.source.topics or errors.catch(input_topics, self)
     self.goal, self.passes = topics and ends.of(topics), self.passes + (topics and 1 or 0)
   end
   if run then take_steps(run, until_ms, is_new and 1 or self.goal and AWAITED_MS) end
@@ -368,7 +369,7 @@ function Engine:close()
     if run and run.recovers_at then
       run:abandon()
     elseif run and must(run:finish()) then
-      must(nil, "the job has to start again, so its last output was not committed", "resync")
+      errors.fail("resync", "the job has to start again, so its last output was not committed")
     end
     end_run(self)
     set_state(self, "stopped")

@@ -2,7 +2,7 @@
 local Engine = require "sediment.job.hosted.engine"
 local Scheduler = require "sediment.scheduler"
 local check = require "sediment.base.check"
-local cluster_configs = require "sediment.base.cluster_configs"
+local cluster_configs = require "sediment.topic.cluster_configs"
 local consumer_options = require "sediment.consumer.options"
 local core = require "sediment.core"
 local job_script = require "sediment.job.script"

@@ -7,8 +7,9 @@ local Emitted = require "sediment.job.window.emitted"
 local check = require "sediment.base.check"
 local codec = require "sediment.table.codec"
 local conditions = require "sediment.job.conditions"
+local errors = require "sediment.base.errors"
 local format = require "sediment.format"
-local last_header = require "sediment.base.last_header"
+local last_header = require "sediment.metadata.last_header"
 local lookahead = require "sediment.table.memory.lookahead"
 local snapshots = require "sediment.job.window.snapshots"
 local tables = require "sediment.job.tables"
@@ -69,7 +70,7 @@ end
 
 local function write(self, key, text, options)
   self.table.target.is_read = true
-  check.or_throw(tables.write(self.table, text and "put" or "delete", key, text, options))
+  errors.must(tables.write(self.table, text and "put" or "delete", key, text, options))
 end
 
 --- Returns nil if the table is empty, and false if it has something other than windows.
@@ -98,7 +99,7 @@ local function headers_of_header(self)
   if not offset then return nil end
   if offset ~= self.fetched_offset then
     local text, headers, code = lookahead.fetch(self.table.real, "t", p, offset)
-    if text == nil then check.or_throw(nil, headers, code) end
+    if text == nil then errors.fail(code, headers) end
     self.fetched_offset, self.fetched = offset, text and headers or nil
   end
   return self.fetched

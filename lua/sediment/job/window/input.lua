@@ -1,6 +1,6 @@
 -- The input record that a script is handling. The script may add another table to a window, with
 -- the time from the payload, so this one decides whether that is a new event.
-local renewal = require "sediment.base.renewal"
+local renewal = require "sediment.metadata.renewal"
 
 local input = {}
 

@@ -1,9 +1,11 @@
 -- Windows need the records of several partitions in the order of time: read one after another, all
 -- but the first partition would be late. Failures are raised as error objects.
 local Outliers = require "sediment.job.window.outliers"
+local errors = require "sediment.base.errors"
 local merge = require "sediment.job.merge"
-local must = require("sediment.base.check").or_throw
 local unmarked = require "sediment.job.window.unmarked"
+
+local must = errors.must
 
 local order = { NEEDS_MERGE = "needs_merge" }
 
@@ -37,7 +39,7 @@ end
 ---@param spans table[]
 function order.check(source, spans)
   for _, span in ipairs(source.is_merged and {} or spans) do
-    if span.partition > 0 then must(nil, "partitions were added", order.NEEDS_MERGE) end
+    if span.partition > 0 then errors.fail(order.NEEDS_MERGE, "partitions were added") end
   end
 end
 

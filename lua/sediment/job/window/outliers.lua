@@ -2,7 +2,9 @@
 -- it. The clock cannot tell then, but the records after it can, or for a time in its payload its
 -- own timestamp. Such an outlier goes into its own window, and moves no watermark. Failures are
 -- raised as error objects.
-local must = require("sediment.base.check").or_throw
+local errors = require "sediment.base.errors"
+
+local must = errors.must
 
 local WITNESSES = 50 -- Fewer old records are taken for late ones, unless the log ends.
 local ALLIES = 10 -- of those may be ahead too, as if one of several clocks is wrong

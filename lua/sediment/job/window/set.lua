@@ -5,11 +5,12 @@ local Contents = require "sediment.job.window.contents"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
 local ends = require "sediment.job.ends"
+local errors = require "sediment.base.errors"
 local take_options = require "sediment.job.window.options"
 local usage = require "sediment.base.usage"
 local windows = require "sediment.job.window"
 
-local must = check.or_throw
+local must = errors.must
 
 local BATCH = 64 -- windows that one range reads
 local TABLE = { coalesce = true }
@@ -105,7 +106,7 @@ function Set:begin()
     end
     if not (header or run.replay) then create(run, window) end
     if header and run.lacks_commits and not run.options.keep_state then
-      must(nil, ORPHANED:format(window.name, run.options.group), "policy")
+      errors.fail("policy", ORPHANED:format(window.name, run.options.group))
     end
   end
   self.has_begun, self.is_due = true, self.list[1] ~= nil
@@ -147,8 +148,8 @@ local function close_one(self, window)
   window.at = window.at + 2
   local done, message, code = self.run.script:call(close, window, stored, text)
   if done then return true end
-  must(nil, ("%s\n  in on_close of window %s in topic '%s'"):format(
-    message, check.shown(stored), window.name), code)
+  errors.fail(code, ("%s\n  in on_close of window %s in topic '%s'"):format(
+    message, check.shown(stored), window.name))
 end
 
 --- Calls one on_close, or else clears `is_due` and returns false.

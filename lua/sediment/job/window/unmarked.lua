@@ -2,8 +2,9 @@
 -- released programs expect no header. Windows cannot tell that record from a new event, so they
 -- warn of a record without a deadline in a topic that has records with one.
 local check = require "sediment.base.check"
+local errors = require "sediment.base.errors"
 local input = require "sediment.job.window.input"
-local last_header = require "sediment.base.last_header"
+local last_header = require "sediment.metadata.last_header"
 
 local unmarked = {}
 
@@ -18,7 +19,7 @@ local WARNING = "warning: %s-%d@%.0f has no deadline, unlike other records of it
 function unmarked.expiring_topics(source)
   local topics = {}
   for name, topic in pairs(source.is_local and source.topics or NONE) do
-    topics[name] = check.or_throw(topic:config())["key.expiry"] or nil
+    topics[name] = errors.must(topic:config())["key.expiry"] or nil
   end
   return next(topics) ~= nil and topics
 end

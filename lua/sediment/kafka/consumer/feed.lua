@@ -7,7 +7,7 @@ local core = require "sediment.kafka.core"
 local new_list = require("sediment.core").new_list
 local Places = require "sediment.kafka.consumer.places"
 local record_tables = require "sediment.consumer.record_tables"
-local record_size = require "sediment.base.record_size"
+local record_size = require "sediment.topic.record_size"
 local transient = require "sediment.base.transient"
 
 local Feed = setmetatable({}, Places)

@@ -2,7 +2,7 @@
 local append_async = require "sediment.kafka.append_async"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
-local pending = require "sediment.base.pending"
+local pending = require "sediment.topic.pending"
 local transient = require "sediment.base.transient"
 
 local appends = {}

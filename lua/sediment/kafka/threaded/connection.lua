@@ -2,7 +2,7 @@
 local agents = require "sediment.kafka.threaded.agents"
 local check = require "sediment.base.check"
 local closed = require "sediment.base.closed"
-local deferred = require "sediment.base.deferred"
+local deferred = require "sediment.topic.deferred"
 local kafka = require "sediment.kafka.backend"
 local kafka_core = require "sediment.kafka.core"
 local remembered = require "sediment.kafka.threaded.remembered"

@@ -1,6 +1,6 @@
 -- Readers whose records an agent fetches, a batch at a time.
-local check = require "sediment.base.check"
 local core = require "sediment.core"
+local errors = require "sediment.base.errors"
 
 local reading = {}
 
@@ -90,7 +90,7 @@ function reading.of_log(store, name, ...) return open(store, "log_reader", name,
 function reading.iterator(reader)
   return function()
     local offset, key, value, timestamp, headers = reader:next()
-    if offset == nil and key ~= nil then check.or_throw(nil, key, value) end
+    if offset == nil and key ~= nil then errors.fail(value, key) end
     return offset, key, value, timestamp, headers
   end
 end

@@ -5,7 +5,7 @@
 -- One that cannot be is told where its handle is used, with its name, and once in nginx's log; the calls of others go on.
 local kafka_configs = require "sediment.kafka.configs"
 local check = require "sediment.base.check"
-local deferred = require "sediment.base.deferred"
+local deferred = require "sediment.topic.deferred"
 
 local remembered = {}
 

@@ -1,8 +1,9 @@
 -- Topics of a cluster in nginx: appends go to this process's producer, all else is asked of agents.
 local append_async = require "sediment.kafka.append_async"
-local all_partitions = require "sediment.base.all_partitions"
+local all_partitions = require "sediment.topic.all_partitions"
 local check = require "sediment.base.check"
 local closed = require "sediment.base.closed"
+local errors = require "sediment.base.errors"
 local kafka_configs = require "sediment.kafka.configs"
 local kafka_core = require "sediment.kafka.core"
 local follow = require "sediment.scheduler.follow"
@@ -166,7 +167,7 @@ local function records(self, options)
   local follows = type(options) == "table" and options.follow == true
   if follows then check.timeout("records", 1, options.timeout_ms, 2) end
   local asked = follows and check.copy_with(options, "timeout_ms", 0) or options
-  local reader = check.or_throw(reading.of_topic(self.store, self.name, asked, follows and options.timeout_ms ~= 0))
+  local reader = errors.must(reading.of_topic(self.store, self.name, asked, follows and options.timeout_ms ~= 0))
   local iterator = reading.iterator(reader)
   if not follows or options.timeout_ms == 0 then return iterator end
   local following = follow(self.scheduler, self.store, options, iterator,
@@ -182,7 +183,7 @@ end
 local any_records = all_partitions.records(records)
 
 function Topic:records(options)
-  check.or_throw(reachable(self, "records"))
+  errors.must(reachable(self, "records"))
   return any_records(self, options)
 end
 

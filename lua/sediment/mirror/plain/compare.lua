@@ -1,7 +1,7 @@
 -- Whether a copied partition says what its source says, and which of its offsets is which of the source's.
 local core = require "sediment.core"
-local check = require "sediment.base.check"
 local equality = require "sediment.mirror.plain.equality"
+local errors = require "sediment.base.errors"
 local expired = require "sediment.mirror.plain.expired"
 local identity = require "sediment.mirror.plain.identity"
 
@@ -62,7 +62,7 @@ local function look_closer(self, target)
   local s = self.state
   local found, left, missing = difference(self, target.start)
   if found then return nil, found end
-  local compacts = check.or_throw(self.target.topic:config())["cleanup.policy"]:find "compact"
+  local compacts = errors.must(self.target.topic:config())["cleanup.policy"]:find "compact"
   if left < s.count and (target.trimmed or compacts) then return { only_source = s.count - left, only_target = 0 } end
   return nil, ("%.0f records were copied, but the target has %.0f; the first missing record is at target offset %.0f"):format(
     s.count, left, missing or s.base + left)
@@ -98,7 +98,7 @@ local ATTEMPTS = 3                        -- Retention can overtake a read from 
 function compare.verify(partition, tick)
   local verdict, message, code
   for _ = 1, ATTEMPTS do
-    verdict, message, code = check.catch(verify, partition, tick)
+    verdict, message, code = errors.catch(verify, partition, tick)
     if code ~= "offset_out_of_range" then break end
   end
   return verdict, message, code
@@ -174,6 +174,6 @@ end
 
 --- Where in the target the first record is that was copied from this offset of the source or behind it; the end, if none was. It is counted
 --- from the end of the copy, and held against what is there. nil, message, code.
-function compare.translate(partition, offset) return check.catch(translate, partition, offset) end
+function compare.translate(partition, offset) return errors.catch(translate, partition, offset) end
 
 return compare

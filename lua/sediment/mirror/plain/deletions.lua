@@ -3,10 +3,11 @@
 local call = require "sediment.admin.call"
 local differences = require "sediment.mirror.differences"
 local equality = require "sediment.mirror.plain.equality"
+local errors = require "sediment.base.errors"
 
 local deletions = {}
 
-local must = call.must
+local must = errors.must
 
 --- A missed tombstone leaves a gap in the offsets, at or after `checked`.
 ---@param partition table

@@ -1,14 +1,14 @@
 -- Whether a copied partition equals its source, although either side may have been cleaned since.
 -- Failures are raised as error objects.
 local core = require "sediment.core"
-local call = require "sediment.admin.call"
 local differences = require "sediment.mirror.differences"
+local errors = require "sediment.base.errors"
 local reader = require "sediment.mirror.reader"
 local numbers = require "sediment.base.numbers"
 
 local equality = {}
 
-local must = call.must
+local must = errors.must
 local MANY, MANY_BYTES = 1000, 4 * 1024 * 1024
 local buffer = core.buffer()
 

@@ -1,13 +1,13 @@
 -- Whether the source of a resumed copy is the one that it began with. A topic id alone cannot say:
 -- librdkafka does not report it, a restored backup keeps it, and an import changes it. So the last
 -- copied record must still be at its offset. Failures are raised as error objects.
-local call = require "sediment.admin.call"
 local equality = require "sediment.mirror.plain.equality"
+local errors = require "sediment.base.errors"
 local reader = require "sediment.mirror.reader"
 
 local identity = {}
 
-local must = call.must
+local must = errors.must
 
 --- Returns the reason if the source is another one.
 ---@param partition table
@@ -45,7 +45,7 @@ local REPLACED = "%s-%d is not the source that was copied to '%s': %s. It was re
 function identity.check(partition)
   local reason = partition.state.count > 0 and mismatch(partition)
   if not reason then return end
-  call.fail("exists", REPLACED, partition.source.name, partition.p, partition.target.name, reason)
+  errors.fail("exists", REPLACED, partition.source.name, partition.p, partition.target.name, reason)
 end
 
 return identity

@@ -1,5 +1,5 @@
 -- Explains records in the target of a plain copy that a mirror has written.
-local check = require "sediment.base.check"
+local errors = require "sediment.base.errors"
 
 local mirrored = {}
 
@@ -25,7 +25,7 @@ end
 ---@param target table an end; see ends.lua
 ---@return string?
 function mirrored.explain(target)
-  return check.catch(has_progress, target) and MESSAGE:format(target.name) or nil
+  return errors.catch(has_progress, target) and MESSAGE:format(target.name) or nil
 end
 
 return mirrored

@@ -1,10 +1,10 @@
 -- Copying one partition. What it has come to is `state` (journal.lua); all methods answer nil, message, code when they fail.
 local core = require "sediment.core"
 local crash_points = require "sediment.base.crash_points"
-local check = require "sediment.base.check"
 local batches = require "sediment.mirror.plain.batches"
 local compression = require "sediment.mirror.compression"
 local deletions = require "sediment.mirror.plain.deletions"
+local errors = require "sediment.base.errors"
 local expired = require "sediment.mirror.plain.expired"
 local identity = require "sediment.mirror.plain.identity"
 local Journal = require "sediment.mirror.plain.journal"
@@ -213,7 +213,7 @@ local function begin(self)
 end
 
 --- Finds out where it goes on, and that it can. It ends where the source ends now.
-function Partition:begin() return check.catch(begin, self) end
+function Partition:begin() return errors.catch(begin, self) end
 
 --- How many offsets are ahead.
 function Partition:lag() return math.max(0, self.log_end - self.position) end
@@ -265,7 +265,7 @@ local function read_chunk(self)
   local from = self.state.from
   local chunk = { count = 0, runs = {}, text = 0, last = from, before = from }
   buffer:clear()
-  local _, message, code = check.catch(fill, self, chunk)
+  local _, message, code = errors.catch(fill, self, chunk)
   if not message then return chunk end
   self.read = nil
   note_offsets(self, chunk)
@@ -296,7 +296,7 @@ local function is_in_place(self, index, offset)
   local s = self.state
   local at = s.at + index - 1
   if offset == at then return true end
-  if not check.catch(expired.fill, self, at, offset) then return false end
+  if not errors.catch(expired.fill, self, at, offset) then return false end
   s.at, s.deleted = s.at + offset - at, s.deleted + offset - at
   return true
 end
@@ -415,8 +415,8 @@ local function delete_missed(self)
       buffer:add(s.from, missed[i].key, nil, missed[i].timestamp)
     end
     s.deleting = #buffer
-    check.or_throw(write_journal(self))
-    check.or_throw(append_all(self, { count = #buffer }))
+    errors.must(write_journal(self))
+    errors.must(append_all(self, { count = #buffer }))
     advance(self, #buffer)
   end
   buffer:clear()
@@ -431,7 +431,7 @@ function Partition:step()
   if chunk then done, message, code = check_gaps(self, chunk) end
   if not done then return nil, message, code end
   if chunk.count > 0 then return copy_chunk(self, chunk) end
-  done, message, code = check.catch(delete_missed, self)
+  done, message, code = errors.catch(delete_missed, self)
   return done and buffer, message, code
 end
 

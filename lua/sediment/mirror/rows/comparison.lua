@@ -1,15 +1,15 @@
 -- Finds the deletions that a row mirror has missed, by comparing converted keys. It needs memory
 -- for them. Failures are raised as error objects.
 local Reader = require "sediment.changelog.reader"
-local check = require "sediment.base.check"
 local convergence = require "sediment.mirror.convergence"
+local errors = require "sediment.base.errors"
 local position = require "sediment.changelog.position"
-local record_size = require "sediment.base.record_size"
+local record_size = require "sediment.topic.record_size"
 local resume = require "sediment.mirror.resume"
 
 local comparison = {}
 
-local must = check.or_throw
+local must = errors.must
 
 local UNDECIDED, ROUNDS = {}, 8
 local UNCHECKED = "the mirror may have missed deletions, and cannot find them because the source "
@@ -41,12 +41,12 @@ local function read_source(session)
   local rows, log, latest, has_snapshot = session.rows, session.source.log, {}, false
   local has_read, has_changed
   local function visit(record, is_mirrored)
-    local event, message, code = check.catch(rows.decode, rows, record)
+    local event, message, code = errors.catch(rows.decode, rows, record)
     if code == "invalid_record" or code == "unsupported" then
       local key = rows:key_of(record)
       if key then latest[key] = UNDECIDED end
     elseif code then
-      must(nil, message, code)
+      errors.fail(code, message)
     elseif event and event.key then
       note(latest, event, is_mirrored)
       -- Compaction may have removed its last event, but changes follow only after that.

@@ -4,19 +4,19 @@ local Audit = require "sediment.mirror.rows.audit"
 local LargeValues = require "sediment.mirror.rows.large_values"
 local Reader = require "sediment.changelog.reader"
 local Writer = require "sediment.mirror.rows.writer"
-local call = require "sediment.admin.call"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
+local errors = require "sediment.base.errors"
 local facts = require "sediment.mirror.rows.facts"
 local keys = require "sediment.changelog.keys"
-local last_header = require "sediment.base.last_header"
+local last_header = require "sediment.metadata.last_header"
 local letters = require "sediment.mirror.letters"
 local position = require "sediment.changelog.position"
 local registry = require "sediment.registry"
 local revivals = require "sediment.mirror.rows.revivals"
 local text = require "sediment.changelog.text"
 
-local must = call.must
+local must = errors.must
 
 local TOMBSTONES, TOMBSTONE_BYTES = 5000, 256 * 1024
 local LOCAL_MS, CLUSTER_MS, LAG_MS = 2000, 60000, 2000
@@ -110,9 +110,9 @@ function Rows:check()
   if now - (self.checked_ms or -math.huge) >= (target.is_cluster and CLUSTER_MS or LOCAL_MS) then
     target.config, self.checked_ms = must(target.log.topic:config()), now
     session.is_fatal = target.config["cleanup.policy"] ~= "compact"
-    if session.is_fatal then call.fail("policy", NOT_COMPACTED, target.name) end
+    if session.is_fatal then errors.fail("policy", NOT_COMPACTED, target.name) end
     local has_grown = must(target.log:count()) ~= state.rows
-    if has_grown then call.fail("exists", REPARTITIONED, target.name) end
+    if has_grown then errors.fail("exists", REPARTITIONED, target.name) end
   end
 end
 
@@ -128,7 +128,7 @@ end
 ---@return sediment.mirror.event?
 function Rows:decode(record)
   if last_header(record.headers, "__value_schema_id") then
-    call.fail("unsupported", "a schema id in the header __value_schema_id is not supported")
+    errors.fail("unsupported", "a schema id in the header __value_schema_id is not supported")
   end
   local change = self.reader:read(prepare(self, record.value))
   if not change then return nil end
@@ -251,7 +251,7 @@ function Rows:add(p, records, expected)
       if not session.job.dead_letter then
         if i > 1 or session.chunk.count > 0 then return i - 1, "commit" end
         session.is_fatal = true
-        call.fail(obstacle.code, "%s: %s", letters.place(record), obstacle.message)
+        errors.fail(obstacle.code, "%s: %s", letters.place(record), obstacle.message)
       end
       letters.add(session, record, obstacle.message)
     elseif obstacle then
@@ -266,7 +266,7 @@ end
 ---@param record table
 ---@return string?
 function Rows:key_of(record)
-  local key, message, code = check.catch(function()
+  local key, message, code = errors.catch(function()
     return record.key and (self.reader:key(prepare(self, record.key)))
   end)
   return not BAD[code] and must(key, message, code) or nil

@@ -1,7 +1,7 @@
 -- Finds the row from which an event's unchanged large values are taken. With several partitions,
 -- that row may not have been read yet. Failures are raised as error objects.
 local core = require "sediment.core"
-local last_header = require "sediment.base.last_header"
+local last_header = require "sediment.metadata.last_header"
 local position = require "sediment.changelog.position"
 local reader = require "sediment.mirror.reader"
 local text = require "sediment.changelog.text"

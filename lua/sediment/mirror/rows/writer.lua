@@ -1,11 +1,13 @@
 -- Writes a row mirror's rows, and reads them back, also before they are committed.
 -- Failures are raised as error objects.
 local Chunk = require "sediment.mirror.chunk"
-local last_header = require "sediment.base.last_header"
-local must = require("sediment.base.check").or_throw
-local partitioner = require "sediment.base.partitioner"
+local errors = require "sediment.base.errors"
+local last_header = require "sediment.metadata.last_header"
+local partitioner = require "sediment.topic.partitioner"
 local position = require "sediment.changelog.position"
-local record_size = require "sediment.base.record_size"
+local record_size = require "sediment.topic.record_size"
+
+local must = errors.must
 
 local RECENT_KEYS = 100000
 local LAYOUT_HEADER = "sediment.columns"

@@ -4,8 +4,8 @@
 -- back. A write therefore marks the key as `lent`, and applying a record clears the mark. If it is
 -- still there at the next read, the value is decoded again from `texts`. Only a value that a
 -- snapshot has saved decoded has no text there, and is read from the log.
-local check = require "sediment.base.check"
 local deep_copy = require "sediment.base.deep_copy"
+local errors = require "sediment.base.errors"
 local lookahead = require "sediment.table.memory.lookahead"
 local origins = require "sediment.table.origins"
 local published = require "sediment.table.memory.published"
@@ -68,9 +68,9 @@ function lending.restore(self, key)
     local done, message, code = decode_again(self, key)
     -- Whatever removed the record from the log also changes the key.
     if done == false then done, message, code = self.read_on(self) end
-    check.or_throw(done, message, code)
+    errors.must(done, message, code)
   end
-  if self.lent[key] then check.or_throw(nil, "the value of the key keeps changing", "busy") end
+  if self.lent[key] then errors.fail("busy", "the value of the key keeps changing") end
 end
 
 ---@param self table

@@ -1,5 +1,5 @@
 -- Reads of an in-memory table that do not move its position.
-local record_size = require "sediment.base.record_size"
+local record_size = require "sediment.topic.record_size"
 local turn = require "sediment.table.memory.turn"
 local versions = require "sediment.table.versions"
 

@@ -1,7 +1,7 @@
 -- The short paths of put and incr, for a shared table that is read from its file. They return as
 -- core.table_append, or false to leave the call to the general path.
 local append_queue = require "sediment.scheduler.append_queue"
-local compiled = require "sediment.base.compiled"
+local compiled = require "sediment.topic.compiled"
 local core = require "sediment.core"
 
 local direct = {}

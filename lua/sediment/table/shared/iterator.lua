@@ -3,7 +3,7 @@
 -- Keys have the same order in all files of a topic (csrc/table/hash_table.h), so the iteration
 -- continues in whichever is current. It lists a few keys at a time, and looks each one up when its
 -- turn comes.
-local check = require "sediment.base.check"
+local errors = require "sediment.base.errors"
 local ordered = require "sediment.table.ordered"
 local range = require "sediment.table.shared.range"
 
@@ -33,9 +33,9 @@ local function next_keys(self, from, prefix, skipped, keys)
     local following, count = false, 0
     if source then following, count = self.map:keys(from, prefix, keys) end
     if following ~= false then return keys, count, following end
-    check.or_throw(self.catch_up(self))
+    errors.must(self.catch_up(self))
   end
-  check.or_throw(nil, "the table " .. self.name .. " is corrupt after each rebuild", "corrupt")
+  errors.fail("corrupt", "the table " .. self.name .. " is corrupt after each rebuild")
   return keys, 0, nil
 end
 
@@ -44,7 +44,7 @@ end
 ---@param get fun(self: table, key: string): any
 ---@return fun(): string?, any
 return function(self, prefix, get)
-  if not self.source then check.or_throw(self.catch_up(self)) end
+  if not self.source then errors.must(self.catch_up(self)) end
   if range.is_indexed(self) then return ordered.iterator(self, { prefix = prefix }) end
   local keys, visited = private_keys(self, 0, prefix, {}), {}
   local i, count, is_private = 0, #keys, true

@@ -1,8 +1,8 @@
 -- Reads a shared table in the order of its keys. The position is the last key, so a walk continues
 -- in whichever file or overlay is current, and each value is read when its turn comes.
-local check = require "sediment.base.check"
-local compiled = require "sediment.base.compiled"
+local compiled = require "sediment.topic.compiled"
 local deadlines = require "sediment.table.deadlines"
+local errors = require "sediment.base.errors"
 local less = require("sediment.table.shared.sorted_keys").less
 
 local range = {}
@@ -110,14 +110,14 @@ end
 local function repair(self, walk, lacks_tree)
   for _ = 1, REPAIRS do
     local done, message, code = self.catch_up(self, lacks_tree)
-    if not lacks_tree then check.or_throw(done, message, code) end
+    if not lacks_tree then errors.must(done, message, code) end
     if lacks_tree and not has(walk.flags, SCAN) then walk.flags = walk.flags + SCAN end
     check_open(self)
     local key, value, offset, p = candidate(self, walk)
     if key ~= false then return key, value, offset, p end
     lacks_tree = value
   end
-  check.or_throw(nil, "the table " .. self.name .. " is corrupt after each rebuild", "corrupt")
+  errors.fail("corrupt", "the table " .. self.name .. " is corrupt after each rebuild")
 end
 
 -- The usual path has no loop and no tail call, either of which can abort LuaJIT's traces.

@@ -5,7 +5,7 @@
 -- when no read has stopped within a batch.
 local Overlay = require "sediment.table.shared.overlay"
 local core = require "sediment.core"
-local record_size = require "sediment.base.record_size"
+local record_size = require "sediment.topic.record_size"
 local run_round = require "sediment.table.round"
 local same_log = require "sediment.table.shared.same_log"
 local steps = require "sediment.table.shared.steps"

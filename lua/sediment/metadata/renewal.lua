@@ -1,7 +1,7 @@
 -- The header with which `expire` marks its record, which repeats a value and is no new event. It
 -- has a digest of the value, because a program may pass the headers along with a new one.
 local core = require "sediment.core"
-local last_header = require "sediment.base.last_header"
+local last_header = require "sediment.metadata.last_header"
 
 local renewal = { NAME = "sediment.renewal" }
 

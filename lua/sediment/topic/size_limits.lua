@@ -2,7 +2,7 @@
 local MIB, BATCH_MAX = 1024 * 1024, 2147483647
 
 ---@param topic sediment.topic
----@param size integer as from base/record_size.lua
+---@param size integer as from topic/record_size.lua
 ---@param on_raised fun(config: string, old: any, new: integer)
 ---@return true? ok, string? message, string? code
 return function(topic, size, on_raised)

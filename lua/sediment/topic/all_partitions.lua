@@ -1,5 +1,6 @@
 -- Extends `records` and `roll` with the partition "all".
 local check = require "sediment.base.check"
+local errors = require "sediment.base.errors"
 
 local all_partitions = {}
 
@@ -12,7 +13,7 @@ local function chain(records, topic, options)
   if options.follow then
     check.refuse("records", 1, 'follow needs one partition; to follow all, use store:consumer', 0)
   end
-  local count, range = check.or_throw(topic:partitions()), {}
+  local count, range = errors.must(topic:partitions()), {}
   for name, value in pairs(options) do range[name] = value end
   range.partition = 0
   local read, state, _, reader = records(topic, range)

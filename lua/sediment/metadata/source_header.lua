@@ -1,5 +1,5 @@
 -- The header with which a mirror marks the records that it writes with its source id.
-local last_header = require "sediment.base.last_header"
+local last_header = require "sediment.metadata.last_header"
 
 local source_header = { NAME = "sediment.source" }
 

@@ -1,0 +1,50 @@
+-- The library's error convention. Inside it, a failure is raised as an error object, which has a
+-- `message` and a `code`. A public call converts that to `nil, message, code`. Usage errors are
+-- strings (usage.lua), and pass through.
+local core = require "sediment.core"
+
+local errors = {}
+
+--- Raises a failure. With further arguments, the message is their format.
+---@param code string
+---@param message string
+---@param ... any
+function errors.fail(code, message, ...)
+  if select("#", ...) > 0 then message = message:format(...) end
+  error(core.error(message, code), 0)
+end
+
+--- Returns the first result of a public call or of a C function, or raises its failure. A nil
+--- without a message is a result.
+---@param result any
+---@param message? any
+---@param code? any
+---@return any
+function errors.must(result, message, code)
+  if result == nil and message ~= nil then error(core.error(message, code), 0) end
+  return result
+end
+
+---@param ok boolean
+---@return any ...
+local function to_results(ok, ...)
+  if ok then return ... end
+  local raised = ...
+  if type(raised) ~= "table" or not raised.code then error(raised, 0) end
+  return nil, raised.message, raised.code
+end
+
+--- Calls `f`, and returns its results, or its failure as nil, message, code.
+---@param f function
+---@param ... any
+---@return any ...
+function errors.catch(f, ...) return to_results(pcall(f, ...)) end
+
+--- Turns a function that raises its failures into one that returns them.
+---@param f function
+---@return function
+function errors.returning(f)
+  return function(...) return to_results(pcall(f, ...)) end
+end
+
+return errors
