@@ -1,0 +1,188 @@
+-- A saved position in a partition, and the check whether the log is still the one that was read.
+-- Tables, jobs, queues, mirrors and copies differ only in how they react to the result.
+-- docs/format.md specifies the text encoding.
+local core = require "sediment.core"
+
+local position = {}
+
+local MOST_FINGERPRINTS = 5 -- The first record, the last one, and three between them.
+
+--- Identifies a record that was read. A topic id alone is not enough: a restored log keeps its id,
+--- and librdkafka before 2.3 reports none.
+---@class sediment.fingerprint
+---@field offset integer
+---@field digest string in hexadecimal; a prefix of the record's digest is enough
+
+---@class sediment.position
+---@field offset integer the next one to read
+---@field topic_id? string in hexadecimal
+---@field floor? integer the purge floor that the reader has accounted for
+---@field fingerprints? sediment.fingerprint[] in the order of their offsets
+
+--- A partition as it is now. Its functions raise their failures.
+---@class sediment.position.log
+---@field topic_id? string in hexadecimal
+---@field start integer
+---@field log_end integer
+---@field may_have_gaps? boolean an offset may have lost its record, as by compaction
+---@field digest_at fun(offset: integer): string? nil if there is no record
+---@field purge_floor? integer a cluster has none
+---@field may_have_purged? fun(position: sediment.position): boolean? stands in for the purge floor
+
+---@alias sediment.position.verdict
+---| "same" # the topic id or the last record shows that it is the same log
+---| "unknown" # nothing shows that it is, and nothing that it is not
+---| "rewound" # it has lost records that were read, but may still have the earlier ones
+---| "replaced" # it is another log
+---| "missed" # a tombstone after the position may have been removed
+
+local NONE = {}
+
+--- The digest of a record's key, value, timestamp and headers.
+---@param record table
+---@return string
+function position.digest(record) return core.digest("", { record }, true) end
+
+---@param record table with its `offset`
+---@return sediment.fingerprint
+function position.fingerprint(record)
+  return { offset = record.offset, digest = position.digest(record) }
+end
+
+-- Returns the index of the inner fingerprint that says least: one whose record was deleted, or else
+-- the one whose neighbors are closest.
+local function least_useful(list, log_start)
+  local index, least = 2, math.huge
+  for i = 2, #list - 1 do
+    if list[i].offset < log_start then return i end
+    local span = list[i + 1].offset - math.max(list[i - 1].offset, log_start)
+    if span < least then index, least = i, span end
+  end
+  return index
+end
+
+--- Adds fingerprints of later records. It keeps the first, the last, and a few that are spread
+--- between them. The old list is not changed, so a copy of the position keeps it.
+---@param at sediment.position
+---@param later sediment.fingerprint[]
+---@param log_start integer
+function position.remember(at, later, log_start)
+  local list = {}
+  for _, fingerprint in ipairs(at.fingerprints or NONE) do list[#list + 1] = fingerprint end
+  for _, fingerprint in ipairs(later) do list[#list + 1] = fingerprint end
+  while #list > MOST_FINGERPRINTS do table.remove(list, least_useful(list, log_start)) end
+  at.fingerprints = list
+end
+
+-- ---- the encoding ----
+
+--- Returns a word without spaces: OFFSET/TOPIC_ID/FLOOR/OFFSET:DIGEST,...
+---@param at sediment.position
+---@return string
+function position.encode(at)
+  local text = ("%d/%s/%s/"):format(
+    at.offset, at.topic_id or "", at.floor and ("%d"):format(at.floor) or "")
+  for i, fingerprint in ipairs(at.fingerprints or NONE) do
+    text = ("%s%s%d:%s"):format(text, i > 1 and "," or "", fingerprint.offset, fingerprint.digest)
+  end
+  return text
+end
+
+--- Parses OFFSET:DIGEST,..., which earlier releases also saved on its own.
+---@param text string
+---@return sediment.fingerprint[]
+function position.decode_fingerprints(text)
+  local list = {}
+  for offset, digest in text:gmatch "(%d+):(%x+)" do
+    list[#list + 1] = { offset = tonumber(offset), digest = digest }
+  end
+  return list
+end
+
+---@param text string
+---@return sediment.position? at nil if the text is no position
+function position.decode(text)
+  local offset, topic_id, floor, fingerprints = text:match "^(%d+)/(%x*)/(%-?%d*)/([%x:,]*)$"
+  if not offset then return nil end
+  return {
+    offset = tonumber(offset),
+    topic_id = topic_id ~= "" and topic_id or nil,
+    floor = tonumber(floor),
+    fingerprints = position.decode_fingerprints(fingerprints),
+  }
+end
+
+-- ---- the check ----
+
+--- The first offset whose tombstone the reader has neither read nor accounted for.
+---@param at sediment.position
+---@return integer
+function position.first_unchecked(at) return math.max(at.offset, (at.floor or -1) + 1) end
+
+--- Whether a tombstone from an offset on may have been removed, by the rule of csrc/table/sync.h.
+---@param offset integer
+---@param start integer
+---@param log_end integer
+---@param purge_floor integer
+---@return boolean
+function position.is_purged(offset, start, log_end, purge_floor)
+  return core.sync_next(start, log_end, purge_floor, false, 0, offset, -1, false, 0) == "missed"
+end
+
+---@param log sediment.position.log
+---@param fingerprint sediment.fingerprint
+---@return "same"|"other"|"deleted"|"gap"
+local function compare(log, fingerprint)
+  if fingerprint.offset < log.start then return "deleted" end
+  if fingerprint.offset >= log.log_end then return "other" end
+  local digest = log.digest_at(fingerprint.offset)
+  if not digest then return "gap" end
+  return digest:sub(1, #fingerprint.digest) == fingerprint.digest and "same" or "other"
+end
+
+-- Returns whether the log contradicts the position, and whether it has the last record.
+local function has_diverged(at, log, most)
+  if at.offset > log.log_end then return true, false end
+  local list = at.fingerprints or NONE
+  if not list[1] then return false, false end
+
+  local last = compare(log, list[#list])
+  if last == "other" then return true, false end
+  if last == "gap" and not log.may_have_gaps then return true, false end
+  -- A topic that was loaded again from a corrected file often ends with the same records.
+  for i = #list - 1, math.max(1, #list - most + 1), -1 do
+    if compare(log, list[i]) == "other" then return true, false end
+  end
+  return false, last == "same"
+end
+
+local function may_share_prefix(at, log)
+  local first = (at.fingerprints or NONE)[1]
+  if not first then return at.topic_id ~= nil and at.topic_id == log.topic_id end
+  local result = compare(log, first)
+  return result == "same" or result == "deleted"
+end
+
+local function may_have_missed(at, log)
+  if not log.purge_floor then return log.may_have_purged ~= nil and log.may_have_purged(at) end
+  return position.is_purged(position.first_unchecked(at), log.start, log.log_end, log.purge_floor)
+end
+
+--- Compares a position with a partition. It reads at most `most` fingerprints, the latest first,
+--- and the first one after a mismatch. Each can cost the download of a batch.
+---@param at sediment.position
+---@param log sediment.position.log
+---@param most? integer all by default
+---@return sediment.position.verdict
+function position.check(at, log, most)
+  local has_ids = at.topic_id ~= nil and log.topic_id ~= nil
+  if has_ids and at.topic_id ~= log.topic_id then return "replaced" end
+
+  local is_different, has_last = has_diverged(at, log, most or math.huge)
+  if is_different then return may_share_prefix(at, log) and "rewound" or "replaced" end
+  if may_have_missed(at, log) then return "missed" end
+  if has_ids or has_last then return "same" end
+  return "unknown"
+end
+
+return position
