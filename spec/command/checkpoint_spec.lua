@@ -2,7 +2,7 @@
 local Budget = require "sediment.job.checkpoint.budget"
 local commands = require "commands"
 local disk = require "disk"
-local inputs = require "sediment.job.checkpoint.inputs"
+local inputs = require "sediment.job.input.partitions"
 local scripts = require "scripts"
 local support = require "support"
 

@@ -1,7 +1,7 @@
 -- sediment run: what a script is given and what is committed. How a run is ended: run_signals_spec.
 local sediment = require "sediment"
 local core = require "sediment.core"
-local source = require "sediment.job.source"
+local source = require "sediment.job.input.source"
 local of = require "commands"
 local disk = require "disk"
 local scripts = require "scripts"

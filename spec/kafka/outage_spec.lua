@@ -128,7 +128,7 @@ describe("during an outage of the cluster", function()
 
   it("sediment run --follow retries if it cannot open its input", function()
     disk.write(directory .. "/job.lua", ([[
-      local sources = require "sediment.job.source"
+      local sources = require "sediment.job.input.source"
       local of_store = sources.of_store
       function sources.of_store()
         sources.of_store = of_store

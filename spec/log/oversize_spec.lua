@@ -2,7 +2,7 @@
 local commands = require "commands"
 local disk = require "disk"
 local scripts = require "scripts"
-local source = require "sediment.job.source"
+local source = require "sediment.job.input.source"
 local support = require "support"
 
 local CAP = "ulimit -v 130000; "

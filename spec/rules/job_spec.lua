@@ -1,7 +1,7 @@
 -- A job's tables beside other writers and across commits, on the injected clock.
-local Outbox = require "sediment.job.outbox"
+local Outbox = require "sediment.job.output.outbox"
 local errors = require "sediment.base.errors"
-local new_store = require "sediment.job.store"
+local new_store = require "sediment.job.output.store"
 local support = require "support"
 
 local ORDERED = { shared = true, ordered = true }

@@ -10,7 +10,7 @@ local naming = require "sediment.command.keys.naming"
 local notices = require "sediment.command.notices"
 local overdue = require "sediment.command.overdue"
 local output = require "sediment.command.output"
-local source = require "sediment.job.source"
+local source = require "sediment.job.input.source"
 local stores = require "sediment.command.stores"
 local text = require "sediment.command.text"
 
@@ -89,7 +89,7 @@ local function in_export_order(from, given)
   local may_have_moved = topic and from:has_grown(given.topic) ~= false
   local config = may_have_moved and must(topic:partitions()) > 1 and topic:config()
   if not (config and config["cleanup.policy"]:find "compact") then return from end
-  return require "sediment.job.merge"(from, { reads = { given.topic } })
+  return require "sediment.job.input.merge"(from, { reads = { given.topic } })
 end
 
 local function perform(from, given, store)

@@ -1,4 +1,4 @@
--- Every method of a state table, and what an exactly-once job does with it (job/tables.lua).
+-- Every method of a state table, and what an exactly-once job does with it (job/output/table).
 --
 --   job     "own": the job has its own, which sees its uncommitted writes;
 --           "forward": it is about the log, and so about committed records only

@@ -4,8 +4,8 @@ local address = require "sediment.base.address"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
-local inputs = require "sediment.job.checkpoint.inputs"
-local source = require "sediment.job.source"
+local inputs = require "sediment.job.input.partitions"
+local source = require "sediment.job.input.source"
 
 local location = {}
 

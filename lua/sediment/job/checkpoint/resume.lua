@@ -3,7 +3,7 @@
 -- objects.
 local check = require "sediment.base.check"
 local errors = require "sediment.base.errors"
-local inputs = require "sediment.job.checkpoint.inputs"
+local inputs = require "sediment.job.input.partitions"
 
 local resume = {}
 

@@ -6,13 +6,13 @@
 local Emitted = require "sediment.job.window.emitted"
 local check = require "sediment.base.check"
 local codec = require "sediment.table.codec"
-local conditions = require "sediment.job.conditions"
+local conditions = require "sediment.job.output.conditions"
 local errors = require "sediment.base.errors"
 local format = require "sediment.format"
 local last_header = require "sediment.metadata.last_header"
 local lookahead = require "sediment.table.memory.lookahead"
-local snapshots = require "sediment.job.window.snapshots"
-local tables = require "sediment.job.tables"
+local snapshots = require "sediment.job.window.record_edits"
+local tables = require "sediment.job.output.table"
 local usage = require "sediment.base.usage"
 
 local HEADER = '{"job":"%s","size_ms":%.0f,"step_ms":%.0f,"format":"%s",' ..

@@ -2,7 +2,7 @@
 -- but the first partition would be late. Failures are raised as error objects.
 local Outliers = require "sediment.job.window.outliers"
 local errors = require "sediment.base.errors"
-local merge = require "sediment.job.merge"
+local merge = require "sediment.job.input.merge"
 local unmarked = require "sediment.job.window.unmarked"
 
 local must = errors.must

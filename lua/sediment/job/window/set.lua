@@ -4,7 +4,7 @@
 local Contents = require "sediment.job.window.contents"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
-local ends = require "sediment.job.ends"
+local ends = require "sediment.job.input.ends"
 local errors = require "sediment.base.errors"
 local take_options = require "sediment.job.window.options"
 local usage = require "sediment.base.usage"

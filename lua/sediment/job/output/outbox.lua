@@ -1,15 +1,15 @@
 -- What an exactly-once job has written since its last commit. The writes stay in Lua until then, so
 -- that those of a failed record can be taken back. Each is checked when it is made: a record that
 -- the commit rejected would stop the job for good.
-local Loans = require "sediment.job.loans"
-local Target = require "sediment.job.target"
+local Loans = require "sediment.job.output.table.cache_invalidation"
+local Target = require "sediment.job.output.target"
 local check = require "sediment.base.check"
-local conditions = require "sediment.job.conditions"
+local conditions = require "sediment.job.output.conditions"
 local core = require "sediment.core"
 local deadlines = require "sediment.table.deadlines"
 local deep_copy = require "sediment.base.deep_copy"
 local errors = require "sediment.base.errors"
-local reactions = require "sediment.job.reactions"
+local reactions = require "sediment.job.output.callback_writes"
 local small_integers = require "sediment.base.small_integers"
 local transaction = require "sediment.transaction"
 local transient = require "sediment.base.transient"

@@ -3,13 +3,13 @@ local check = require "sediment.base.check"
 local core = require "sediment.core"
 local internal_topics = require "sediment.job.internal_topics"
 local keyed = require "sediment.table.keyed"
-local lapses = require "sediment.job.lapses"
+local lapses = require "sediment.job.output.unchecked_errors"
 local partitioner = require "sediment.topic.partitioner"
 local proxy = require "sediment.job.proxy"
-local reactions = require "sediment.job.reactions"
-local tables = require "sediment.job.tables"
+local reactions = require "sediment.job.output.callback_writes"
+local tables = require "sediment.job.output.table"
 local tasks = require "sediment.scheduler.tasks"
-local transaction = require "sediment.job.transaction"
+local transaction = require "sediment.job.output.transaction"
 
 local UNKNOWN = require("sediment.table.access").UNCOMMITTED
 local BATCH = {

@@ -1,7 +1,7 @@
 -- Applies a script's `key_format` and `format`. The record buffer keeps the bytes, so dead letters
 -- and checkpoints have those.
 local records = require "sediment.format.records"
-local sources = require "sediment.job.source"
+local sources = require "sediment.job.input.source"
 
 local formats = {}
 

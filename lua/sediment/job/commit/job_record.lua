@@ -3,7 +3,7 @@
 -- Failures are raised as error objects.
 local errors = require "sediment.base.errors"
 local job_topic = require "sediment.metadata.job_topic"
-local output_warnings = require "sediment.job.output_warnings"
+local output_warnings = require "sediment.job.output.warnings"
 local records = require "sediment.job.records"
 
 local must = errors.must

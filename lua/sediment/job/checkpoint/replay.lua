@@ -2,8 +2,8 @@
 -- It reads no other record, and its result is compared with the fingerprint in the group's commits.
 -- Failures are raised as error objects.
 local errors = require "sediment.base.errors"
-local history = require "sediment.job.history"
-local inputs = require "sediment.job.checkpoint.inputs"
+local history = require "sediment.job.checkpoint.history"
+local inputs = require "sediment.job.input.partitions"
 
 local must = errors.must
 

@@ -4,7 +4,7 @@
 local bytes = require "sediment.base.bytes"
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
-local inputs = require "sediment.job.checkpoint.inputs"
+local inputs = require "sediment.job.input.partitions"
 
 local must = errors.must
 

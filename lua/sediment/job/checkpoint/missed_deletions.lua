@@ -1,8 +1,8 @@
 -- Decides whether an exactly-once job that has missed tombstones may rebuild its state. A replay
 -- leaves the deleted keys out of the state, but cannot take them out of what `on_record` has
 -- written. Failures are raised as error objects.
-local history = require "sediment.job.history"
-local inputs = require "sediment.job.checkpoint.inputs"
+local history = require "sediment.job.checkpoint.history"
+local inputs = require "sediment.job.input.partitions"
 local job_commit = require "sediment.metadata.job_commit"
 
 local deletions = {}

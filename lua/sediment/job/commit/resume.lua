@@ -2,8 +2,8 @@
 -- must stop. Its tables are cleared unasked only if the log can rebuild them. Failures are raised
 -- as error objects.
 local errors = require "sediment.base.errors"
-local history = require "sediment.job.history"
-local inputs = require "sediment.job.checkpoint.inputs"
+local history = require "sediment.job.checkpoint.history"
+local inputs = require "sediment.job.input.partitions"
 local job_commit = require "sediment.metadata.job_commit"
 local resume = require "sediment.job.checkpoint.resume"
 

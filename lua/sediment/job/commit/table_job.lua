@@ -1,13 +1,13 @@
 -- The committer for `exactly_once = true, checkpoint = false`. The job's tables and its group's
 -- commits are all that it has, so one transaction saves everything. Failures are raised as error
 -- objects.
-local Once = require "sediment.job.once"
-local Registration = require "sediment.job.registration"
+local Once = require "sediment.job.checkpoint.exactly_once"
+local Registration = require "sediment.job.commit.job_record"
 local bytes = require "sediment.base.bytes"
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
 local freshness = require "sediment.table.freshness"
-local resumption = require "sediment.job.resumption"
+local resumption = require "sediment.job.commit.resume"
 local transient = require "sediment.base.transient"
 local waits = require "sediment.local.waits"
 

@@ -2,7 +2,7 @@
 -- that it writes. They are part of its state, so each commit records a mark by which a recreated
 -- one is detected (marks.lua). Failures are raised as error objects.
 local errors = require "sediment.base.errors"
-local topic_marks = require "sediment.job.marks"
+local topic_marks = require "sediment.job.commit.topic_marks"
 
 local must = errors.must
 

@@ -1,13 +1,13 @@
 -- The contents of a table with a job's uncommitted writes. What iterations and counts need is
 -- brought up to date only when one of them is called, and only for the keys that have changed.
-local Members = require "sediment.job.members"
+local Members = require "sediment.job.output.table.index_lookup"
 local Uncommitted = require "sediment.table.uncommitted"
 local access = require "sediment.table.access"
 local check = require "sediment.base.check"
 local errors = require "sediment.base.errors"
 local index_keys = require "sediment.table.index_keys"
 local table_index = require "sediment.table.index"
-local winner = require "sediment.job.winner"
+local winner = require "sediment.job.output.table.winning_version"
 local warnings = require "sediment.table.warnings"
 
 ---@class sediment.job.view
