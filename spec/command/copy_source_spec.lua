@@ -1,6 +1,6 @@
 -- `sediment copy` resumes only from its own source, and follows that source's deletions and growth.
 local disk = require "disk"
-local Journal = require "sediment.mirror.plain.journal"
+local Journal = require "sediment.copy.journal"
 local scripts = require "scripts"
 local support = require "support"
 

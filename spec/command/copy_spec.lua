@@ -1,6 +1,6 @@
 -- sediment copy between stores in folders, and from a partition's folder. Over a cluster: spec/kafka/copying.
-local ends = require "sediment.mirror.ends"
-local Journal = require "sediment.mirror.plain.journal"
+local ends = require "sediment.copy.endpoint"
+local Journal = require "sediment.copy.journal"
 local core = require "sediment.core"
 local disk = require "disk"
 local scripts = require "scripts"

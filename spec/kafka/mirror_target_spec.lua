@@ -1,6 +1,6 @@
 -- What a real broker keeps as the target or the source of a copy or a mirror.
 -- spec/kafka/mirroring runs this.
-local inheritance = require "sediment.mirror.inheritance"
+local inheritance = require "sediment.copy.configs.inheritance"
 local real = require "kafka.real"
 local sediment = require "sediment"
 local sites = require "mirror.sites"

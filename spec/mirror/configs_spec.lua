@@ -1,5 +1,5 @@
 -- The configs of a topic that a copy or a mirror creates, and the warnings about another one.
-local inheritance = require "sediment.mirror.inheritance"
+local inheritance = require "sediment.copy.configs.inheritance"
 local scripts = require "scripts"
 local sediment = require "sediment"
 local sites = require "mirror.sites"

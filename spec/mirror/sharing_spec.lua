@@ -191,10 +191,10 @@ describe("sites", function()
     -- The target's maintenance runs before some batches, and the copy dies before others.
     for seed = 1, 20 do
       it("lose and repeat nothing around such tombstones, seed " .. seed, function()
-        local Journal = require "sediment.mirror.plain.journal"
-        local Partition = require "sediment.mirror.plain.partition"
-        local compare = require "sediment.mirror.plain.compare"
-        local ends = require "sediment.mirror.ends"
+        local Journal = require "sediment.copy.journal"
+        local Partition = require "sediment.copy.partition"
+        local compare = require "sediment.copy.compare"
+        local ends = require "sediment.copy.endpoint"
         local state = seed
         local function draw(n)
           state = state * 16807 % 2147483647

@@ -1,8 +1,8 @@
 -- sediment.mirror: keeps a topic of one store current in another. docs/mirroring.md describes it.
-local Connections = require "sediment.mirror.connections"
+local Connections = require "sediment.mirror.engine.connections"
 local Engine = require "sediment.mirror.engine"
 local Scheduler = require "sediment.scheduler"
-local Worker = require "sediment.mirror.worker"
+local Worker = require "sediment.mirror.engine.worker"
 local address = require "sediment.base.address"
 local check = require "sediment.base.check"
 local core = require "sediment.core"

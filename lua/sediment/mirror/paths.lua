@@ -4,7 +4,7 @@
 -- reads a few of the target's records from the time of one that was sent.
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
-local origins = require "sediment.mirror.origins"
+local origins = require "sediment.mirror.sharing.origins"
 local record_size = require "sediment.topic.record_size"
 local source_header = require "sediment.metadata.source_header"
 

@@ -2,7 +2,7 @@
 -- Failures are raised as error objects.
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
-local reader = require "sediment.mirror.reader"
+local reader = require "sediment.copy.reader"
 
 local must = errors.must
 

@@ -2,17 +2,17 @@
 -- reads the progress again, so no outcome is guessed. Failures are raised as error objects.
 --
 -- A *pass* mirrors all partitions up to the log ends that it has found at its start.
-local Arrivals = require "sediment.mirror.arrivals"
-local Chunk = require "sediment.mirror.chunk"
-local RecordSender = require "sediment.mirror.record_sender"
-local RowSender = require "sediment.mirror.row_sender"
+local Arrivals = require "sediment.mirror.progress.target_check"
+local Chunk = require "sediment.mirror.target.chunk"
+local RecordSender = require "sediment.mirror.records.sender"
+local RowSender = require "sediment.mirror.rows.sender"
 local core = require "sediment.core"
 local crash_points = require "sediment.base.crash_points"
 local errors = require "sediment.base.errors"
 local landmark = require "sediment.mirror.landmark"
-local letters = require "sediment.mirror.letters"
+local letters = require "sediment.mirror.target.dead_letters"
 local progress = require "sediment.mirror.progress"
-local resume = require "sediment.mirror.resume"
+local resume = require "sediment.mirror.progress.resume"
 
 local must = errors.must
 
@@ -32,12 +32,12 @@ local REJECTIONS = {
 ---@field job sediment.mirror.job
 ---@field source sediment.mirror.source
 ---@field target sediment.mirror.target
----@field arrivals sediment.mirror.arrivals
----@field sender sediment.mirror.record_sender|sediment.mirror.row_sender
----@field sieve sediment.mirror.sieve
+---@field arrivals sediment.mirror.progress.target_check
+---@field sender sediment.mirror.records.sender|sediment.mirror.rows.sender
+---@field sieve sediment.mirror.sharing.filter
 ---@field rows? sediment.mirror.rows replaces the sieve and the watch in a row mirror
----@field watch sediment.mirror.watch
----@field chunk sediment.mirror.chunk
+---@field watch sediment.mirror.records.config_check
+---@field chunk sediment.mirror.target.chunk
 ---@field state sediment.mirror.progress ahead of the target by the chunk
 ---@field saved string the state of the last commit
 ---@field ends? integer[] of the current or last pass

@@ -19,7 +19,7 @@ function TESTS.invalid_timestamp(record, config, now)
 end
 
 --- Returns the index of the first record that could cause the failure `code`.
----@param chunk sediment.mirror.chunk
+---@param chunk sediment.mirror.target.chunk
 ---@param target sediment.mirror.target
 ---@param code? string
 ---@return integer?

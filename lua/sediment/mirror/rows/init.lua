@@ -1,19 +1,19 @@
 -- A row mirror: it turns Debezium's events into a compacted topic of rows (docs/changelogs.md).
 -- Failures are raised as error objects.
-local Audit = require "sediment.mirror.rows.audit"
+local Audit = require "sediment.mirror.rows.stale_rows"
 local LargeValues = require "sediment.mirror.rows.large_values"
 local Reader = require "sediment.changelog.reader"
 local Writer = require "sediment.mirror.rows.writer"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
-local facts = require "sediment.mirror.rows.facts"
+local facts = require "sediment.mirror.rows.table_info"
 local keys = require "sediment.changelog.keys"
 local last_header = require "sediment.metadata.last_header"
-local letters = require "sediment.mirror.letters"
+local letters = require "sediment.mirror.target.dead_letters"
 local position = require "sediment.changelog.position"
 local registry = require "sediment.registry"
-local revivals = require "sediment.mirror.rows.revivals"
+local revivals = require "sediment.mirror.rows.restored_rows"
 local text = require "sediment.changelog.text"
 
 local must = errors.must

@@ -3,7 +3,7 @@
 local core = require "sediment.core"
 local last_header = require "sediment.metadata.last_header"
 local position = require "sediment.changelog.position"
-local reader = require "sediment.mirror.reader"
+local reader = require "sediment.copy.reader"
 local text = require "sediment.changelog.text"
 
 local OLD_KEY, NEW_KEY = "__debezium.oldkey", "__debezium.newkey"

@@ -1,6 +1,6 @@
 -- Writes a row mirror's rows, and reads them back, also before they are committed.
 -- Failures are raised as error objects.
-local Chunk = require "sediment.mirror.chunk"
+local Chunk = require "sediment.mirror.target.chunk"
 local errors = require "sediment.base.errors"
 local last_header = require "sediment.metadata.last_header"
 local partitioner = require "sediment.topic.partitioner"

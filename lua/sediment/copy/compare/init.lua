@@ -1,0 +1,179 @@
+-- Whether a copied partition says what its source says, and which of its offsets is which of the source's.
+local core = require "sediment.core"
+local equality = require "sediment.copy.compare.ranges"
+local errors = require "sediment.base.errors"
+local expired = require "sediment.copy.target_expiries"
+local identity = require "sediment.copy.source_check"
+
+local compare = {}
+
+-- Calls f(offset, record) for those of an end, until it answers anything but nil, which is the answer.
+local function each(source, p, from, to, f)
+  for offset, key, value, timestamp, headers in source:records(p, from, to) do
+    local answer = f(offset, { key = key, value = value, timestamp = timestamp, headers = headers })
+    if answer ~= nil then return answer end
+  end
+end
+
+local function differs(times, a, b) return core.digest("", { a }, times) ~= core.digest("", { b }, times) end
+
+-- Where the copy begins that the target still has.
+local function target_start(self)
+  local start, message, code = self.target:earliest(self.p)
+  if not start then return nil, message, code end
+  return math.max(start, self.state.base)
+end
+
+-- ----------------------------------------------------------------------------------------------------------------- record by record
+
+-- The records of the source that were copied, one a call, with their numbers from 0.
+local function numbered(self)
+  local next_record, n = self.source:records(self.p, self.state.first, self.state.from), -1
+  return function()
+    local offset, key, value, timestamp, headers = next_record()
+    if not offset then return nil end
+    n = n + 1
+    return n, { key = key, value = value, timestamp = timestamp, headers = headers }, offset
+  end
+end
+
+-- What the target's records are held against: its n-th offset is the n-th record of the source, for nobody else writes to it. Where there
+-- are gaps in the target's offsets, since the power was lost, its n-th record is. Answers the first difference, as text; how many records
+-- the target has; and the first offset that it lacks, if that is known.
+local function difference(self, start)
+  local s = self.state
+  local take, seen, missing = numbered(self), 0, nil
+  local n, record, offset = take()
+  local expected = s.at - s.base == s.count and start or nil
+  local found = each(self.target, self.p, start, s.at, function(at, copied)
+    local number = expected and at - s.base or seen
+    if expected and at > expected then missing = missing or expected end
+    expected, seen = expected and at + 1, seen + 1
+    while n and n < number do n, record, offset = take() end
+    if not n or differs(self.times, record, copied) then
+      return ("the target's offset %.0f differs from the source at %s"):format(at, n and ("%.0f"):format(offset) or "its end")
+    end
+  end)
+  return found, seen, missing or expected
+end
+
+-- The source has all records that were copied: where the target differs, and whether its own cleaning is the reason.
+local function look_closer(self, target)
+  local s = self.state
+  local found, left, missing = difference(self, target.start)
+  if found then return nil, found end
+  local compacts = errors.must(self.target.topic:config())["cleanup.policy"]:find "compact"
+  if left < s.count and (target.trimmed or compacts) then return { only_source = s.count - left, only_target = 0 } end
+  return nil, ("%.0f records were copied, but the target has %.0f; the first missing record is at target offset %.0f"):format(
+    s.count, left, missing or s.base + left)
+end
+
+local function judge(self, tick)
+  local s, target = self.state, equality.side(self, "target", tick)
+  -- If this run has read all of the source, the digest of what it sent is the source's.
+  if self.is_new and target.digest == s.digest then return { only_source = 0, only_target = 0 } end
+  local source = equality.side(self, "source", tick)
+  if source.digest ~= target.digest and source.count == s.count and s.deleted == 0 then return look_closer(self, target) end
+  return equality.judge(self, source, target)
+end
+
+local function verify(self, tick)
+  local s = self.state
+  local log_end, message, code = self.target:latest(self.p, s.at)
+  if not log_end then return nil, message, code end
+  if log_end ~= s.at and not expired.fill(self, s.at, log_end) then
+    local what = "partition %d: the target ends at offset %.0f, the copy at %.0f: another producer writes to it"
+    return nil, what:format(self.p, log_end, s.at), "corrupt"
+  end
+  local verdict, difference_found = judge(self, tick)
+  if not verdict then return nil, ("partition %d: %s"):format(self.p, difference_found), "corrupt" end
+  if self.source.is_cluster then identity.check(self) end          -- Nothing else reports a topic that was recreated during the run.
+  return verdict
+end
+
+local ATTEMPTS = 3                        -- Retention can overtake a read from the log start.
+
+--- Reads both ends of a copied partition again, and returns a verdict (equality.lua). nil, message, `corrupt`: the target is not what the
+--- source has, and where. `tick` hears of each record buffer.
+function compare.verify(partition, tick)
+  local verdict, message, code
+  for _ = 1, ATTEMPTS do
+    verdict, message, code = errors.catch(verify, partition, tick)
+    if code ~= "offset_out_of_range" then break end
+  end
+  return verdict, message, code
+end
+
+-- ---------------------------------------------------------------------------------------------------------------------------- offsets
+
+local function cannot_tell(self, offset)
+  local message = "partition %d: cannot map source offset %.0f to the target: both have deleted records since the copy"
+  return nil, message:format(self.p, offset), "corrupt"
+end
+
+-- How many of the source's records from an offset on were copied; and the one that is so many behind the first.
+local function count_from(self, offset, which)
+  local n, chosen = 0, nil
+  each(self.source, self.p, offset, self.state.from, function(_, record)
+    if n == which then chosen = record end
+    n = n + 1
+  end)
+  return n, chosen
+end
+
+-- The first record of the target at or above an offset, and its offset; nil: none.
+local function target_record(self, from)
+  local offset, record
+  each(self.target, self.p, from, self.state.at, function(at, copied)
+    offset, record = at, copied
+    return true
+  end)
+  return offset, record
+end
+
+-- The offset of the target's record that has `behind` others, of those that were copied, behind it or is one of them.
+local function from_the_end(self, behind)
+  local s = self.state
+  if s.at - s.base == s.count then return s.at - behind end
+  local total, wanted = 0, nil            -- there are gaps: the power was lost once
+  local start = assert(target_start(self))
+  each(self.target, self.p, start, s.at, function(at)
+    if total == s.count - behind then wanted = at end
+    total = total + 1
+  end)
+  return total == s.count and (wanted or s.at) or nil
+end
+
+-- Added tombstones spoil the counting, so this finds the first record that the source has too.
+local function by_content(self, offset)
+  local later = {}
+  each(self.source, self.p, offset, self.state.from, function(_, record) later[core.digest("", { record }, self.times)] = true end)
+  return each(self.target, self.p, assert(target_start(self)), self.state.at, function(at, copied)
+    return later[core.digest("", { copied }, self.times)] and at
+  end) or self.state.at
+end
+
+local function translate(self, offset)
+  local s = self.state
+  if offset >= s.from then return s.at end
+  local start, message, code = self.source:earliest(self.p)
+  if not start then return nil, message, code end
+  offset = math.max(offset, start, s.first)
+  if s.deleted > 0 then return by_content(self, offset) end
+  local behind = count_from(self, offset)
+  local at = from_the_end(self, behind)
+  if not at then return cannot_tell(self, offset) end
+  local found, copied = target_record(self, math.max(at, assert(target_start(self))))
+  if not found then return at end
+  local _, record = count_from(self, offset, found - at)
+  -- With gaps the number of the record behind is not the difference of offsets.
+  if found ~= at and s.at - s.base ~= s.count then return cannot_tell(self, offset) end
+  if not record or differs(self.times, record, copied) then return cannot_tell(self, offset) end
+  return at
+end
+
+--- Where in the target the first record is that was copied from this offset of the source or behind it; the end, if none was. It is counted
+--- from the end of the copy, and held against what is there. nil, message, code.
+function compare.translate(partition, offset) return errors.catch(translate, partition, offset) end
+
+return compare

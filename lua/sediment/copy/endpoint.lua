@@ -1,0 +1,335 @@
+-- The two ends of a copy: a topic of a store, here or on a cluster, or a partition's folder. Both have the same methods; iterators raise,
+-- the others answer nil, message, code:
+--
+--   name, where             the topic's name; the store's path, for messages
+--   count()                 how many partitions it has
+--   numbers()               the partitions that are to be copied
+--   earliest(p)             where a partition begins
+--   latest(p, known)        where it ends: not before `known`
+--   records(p, from, to)    those that are committed: offset, key, value, timestamp, headers
+--   id()                    the topic id in hex; nil if it is not known
+--   origin()                the time of the backup that it was restored from, if any
+--   cut()                   ends of all partitions, counted from 1, that split no transaction; nil if they are not known
+--   purge_floor(p)          nil if the end has none; raises
+--   may_compact(p)          whether compaction may have removed records; raises
+--   close()
+local address = require "sediment.base.address"
+local check = require "sediment.base.check"
+local cluster_configs = require "sediment.topic.cluster_configs"
+local core = require "sediment.core"
+local errors = require "sediment.base.errors"
+local hex = require("sediment.base.bytes").hex
+local inheritance = require "sediment.copy.configs.inheritance"
+local local_api = require "sediment.api.local"
+local numbers = require "sediment.base.numbers"
+local plain_open = require "sediment.api.open"()
+local tasks = require "sediment.scheduler.tasks"
+
+local must = errors.must
+
+local ends = {}
+
+-- ------------------------------------------------------------------------------------------------------------------------- of a store
+
+local Stored = {}
+Stored.__index = Stored
+
+-- Of a member that was killed a cluster is to learn soon: until then nobody else gets its partitions.
+local MEMBER_MS, MEMBER_SETTING = 6000, "session.timeout.ms"
+
+-- `config`: has `open`, a sediment.open that adds the client's settings, and those `settings`; nil: there are none.
+local function open_store(path, readonly, create, config)
+  local options = { background = false, create = create, readonly = readonly }
+  if not address.is_cluster(path) then return plain_open(path, options) end
+  options.options = { [MEMBER_SETTING] = MEMBER_MS }
+  return (config and config.open or plain_open)(path, options)
+end
+
+local function exists(path)
+  local f = io.open(path)
+  return f ~= nil and f:close()
+end
+
+function Stored:count() return self.topic:partitions() end
+
+function Stored:numbers()
+  local count, message, code = self.topic:partitions()
+  if not count then return nil, message, code end
+  local list = {}
+  for p = 0, count - 1 do list[#list + 1] = p end
+  return list
+end
+
+function Stored:earliest(p) return self.topic:earliest(p) end
+
+-- A broker that has just come back, or has just become the leader, may take an older offset for the end, until it has looked closer.
+local SETTLE_MS = 3000
+
+function Stored:latest(p, known)
+  local log_end, message, code = self.topic:latest(p)
+  if not log_end or not known or log_end >= known or not self.is_cluster then return log_end, message, code end
+  local waited
+  waited, message, code = self.topic:wait(known - 1, SETTLE_MS, p)
+  if not waited and message then return nil, message, code end
+  return waited or log_end
+end
+
+--- The same when it is `known` to be there, and may be anywhere up to `most`: where it stays.
+function Stored:settled(p, known, most)
+  local log_end, message, code = self:latest(p, known)
+  while log_end and log_end < most and self.is_cluster do
+    local more
+    more, message, code = self.topic:wait(log_end, SETTLE_MS, p)
+    if not more and message then return nil, message, code end
+    if not more then break end
+    log_end = more
+  end
+  return log_end, message, code
+end
+
+function Stored:records(p, from, to) return self.topic:records { partition = p, from = from, to = to } end
+
+--- The topic's own configs and the saved defaults that decide about deletion, by dotted names.
+function Stored:configs()
+  local described, message, code = self.topic:describe()
+  if not described then return nil, message, code end
+  local own, saved = {}, self.store:defaults() or {}
+  for name, config in pairs(described) do
+    if config.source == "topic" or (inheritance.CONFIGS[name] or {}).saved and saved[name] then own[name] = config.value end
+  end
+  return own
+end
+
+function Stored:id() return not self.is_cluster and hex(core.topic_id(self.topic)) or nil end
+
+function Stored:origin()
+  local file = not self.is_cluster and io.open(self.where .. "/sediment.origin", "rb")
+  if not file then return nil end
+  local time = (file:read(20) or ""):match "^%d+"
+  file:close()
+  return time
+end
+
+function Stored:cut()
+  while not self.is_cluster do
+    local cut, message, code = core.cut(self.topic, must(self:count()))
+    if cut ~= false then return must(cut, message, code) end       -- false: partitions were added
+  end
+end
+
+function Stored:purge_floor(p)
+  if self.is_cluster then return nil end
+  local start, message, floor = core.bounds(self.topic, p)
+  must(start, message, floor)
+  return floor
+end
+
+function Stored:may_compact(p)
+  if must(self.topic:config())["cleanup.policy"]:find "compact" then return true end
+  if self.is_cluster then return false end
+  local start, message, code, rewritten_end = core.bounds(self.topic, p)
+  return must(start, message, code) < rewritten_end
+end
+
+--- Has a local topic append tombstones for expired keys, as a first write with a ttl would. Returns whether it has changed the topic.
+function Stored:enable_expiry()
+  if self.is_cluster or must(self.topic:describe())["key.expiry"].source == "topic" then return false end
+  local scheduler = core.life(self.store).scheduler
+  if scheduler then must(tasks.change_topics(scheduler, core.begin_expiry, self.topic)) end
+  if not must(self.topic:config())["key.expiry"] then must(self.topic:alter { key_expiry = true }) end
+  return true
+end
+
+function Stored:close() return self.store:close() end
+
+local function stored(store, topic, name, where)
+  return setmetatable({ store = store, topic = topic, name = name, where = where, is_cluster = address.is_cluster(where) }, Stored)
+end
+
+-- ------------------------------------------------------------------------------------------------------------- of a partition's folder
+
+local Bare = {}
+Bare.__index = Bare
+
+function Bare:count() return self.number + 1 end
+function Bare:numbers() return { self.number } end
+function Bare:earliest() return self.partition:earliest() end
+function Bare:latest() return self.partition:latest() end
+function Bare:records(_, from, to) return self.partition:records { from = from, to = to } end
+function Bare.origin() end
+function Bare.cut() end
+function Bare.may_compact() return true end
+
+function Bare:purge_floor()
+  return exists(self.where .. "/sediment.state") and must(self.partition:stats()).partitions[0].purge_floor or nil
+end
+
+local BASE64URL = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_"
+
+function Bare:id()
+  local file = io.open(self.where .. "/partition.metadata", "rb")
+  local id = file and (file:read(200) or ""):match "topic_id: ([%w_-]+)"
+  if file then file:close() end
+  if not id or #id ~= 22 then return nil end
+  return (id:gsub("..", function(two)
+    return ("%03x"):format((BASE64URL:find(two:sub(1, 1), 1, true) - 1) * 64 + BASE64URL:find(two:sub(2), 1, true) - 1)
+  end):sub(1, 32))
+end
+
+function Bare:close() return self.partition:close() end
+
+-- Nothing in a folder tells its topic's configs. The default would let go of what is older than a week as soon as it is copied.
+function Bare.configs() return { ["retention.ms"] = -1 } end
+
+local function open_folder(path, name)
+  local last = path:gsub("/+$", ""):match "[^/]*$"
+  local topic, number = last:match "^(.+)%-(%d+)$"
+  if not topic then return nil, path .. ": the name of a partition directory must end in its number, as " .. name .. "-0 does", "usage" end
+  if topic ~= name then return nil, ("%s is a partition of '%s', not of '%s'"):format(path, topic, name), "usage" end
+  local_api.bind()
+  local partition, message, code = core.open_partition(path)
+  if not partition then return nil, message, code end
+  return setmetatable({ partition = partition, number = tonumber(number), name = name, where = path }, Bare)
+end
+
+-- --------------------------------------------------------------------------------------------------------------------------- opening
+
+--- SOURCE. It is only read. `config`: of its client.
+function ends.source(path, name, config)
+  if not address.is_cluster(path) and not exists(path .. "/sediment.topics") then
+    if exists(path) then return open_folder(path, name) end
+    return nil, path .. ": not a store or a partition directory", "not_found"
+  end
+  local store, message, code = open_store(path, true, false, config)
+  if not store then return nil, message, code end
+  local topic
+  topic, message, code = store:topic(name)
+  if topic then return stored(store, topic, name, path) end
+  store:close()
+  return nil, message, code
+end
+
+-- What of the source's configs the target can have; the others are told.
+local function fitting(configs, source, store, path, tell)
+  local function has_tier() return (store:tier() or select(2, store:tier())) ~= nil end
+  local read, given = address.is_cluster(path) and require "sediment.kafka.configs".read or cluster_configs.read_locally, {}
+  for name, value in pairs(configs) do
+    local valid, values = pcall(read, { [name] = value }, has_tier)
+    local known = cluster_configs.is_portable(name) and valid and values[name] ~= nil
+    -- Brokers reject a tiered topic unless they are set up for it.
+    if address.is_cluster(path) and not source.is_cluster and cluster_configs.needs_tier(name) then known = false end
+    -- Kafka has taken nothing below since 4.0, and would refuse the topic.
+    if known and address.is_cluster(path) and name == "segment.bytes" and value < 1048576 then known = false end
+    if known then given[name] = value else tell(name, value) end
+  end
+  return given
+end
+
+local function define_topic(store, path, name, config)
+  if address.is_cluster(path) then return store:topic(name, config) end
+  return tasks.define_topic(store, name, config)
+end
+
+-- `wants.mirrored`: all of the source's configs, for a mirror; `wants.is_shared`: it has a source id.
+local function make_topic(store, name, source, path, wants)
+  local own, message, code = source:configs()
+  local count
+  if own then count, message, code = source:count() end
+  if not count then return nil, message, code end
+  local heir = { own = own, source = wants.mirrored, is_shared = wants.is_shared, is_cluster = address.is_cluster(path) }
+  heir.is_mirror = wants.mirrored ~= nil
+  if source.is_cluster and not heir.source then
+    heir.source, message, code = source.topic:config()
+    if not heir.source then return nil, message, code end
+  end
+  local function define(keeps_limits, tell)
+    local given = fitting(inheritance.configs(heir, keeps_limits), source, store, path, tell)
+    given.partitions, given.replication = count, wants.replication
+    for config, value in pairs(wants.configs or {}) do given[cluster_configs.canonical((tostring(config):gsub("_", ".")))] = value end
+    return define_topic(store, path, name, given)
+  end
+  if not (heir.is_mirror and heir.is_cluster) then return define(false, wants.tell) end
+  -- A provider may cap the size of records, and Kafka before 3.6 has other configs for timestamps. An invalid config is raised.
+  local ok, topic, why, what = pcall(define, false, wants.tell)
+  if ok and what ~= "policy" then return topic, why, what end
+  why = ok and why or check.bare(tostring(topic))
+  topic, message, code = define(true, function() end)
+  if topic then wants.tell_limits(why) end
+  return topic, message, code
+end
+
+-- A record goes to the partition of its number. A topic that holds a copy grows with its source (init.lua).
+local function check_count(store, topic, source, name)
+  local has, message, code = topic:partitions()
+  local wants
+  if has then wants, message, code = source:count() end
+  if not wants then return nil, message, code end
+  if has >= wants then return true end
+  local journal = store:group("sediment-copy." .. name)
+  if journal and journal.offsets[name] then return true end
+  return nil, ("topic '%s' of the target has %d partitions, the source has %d: records must keep their partition numbers"):format(
+    name, has, wants), "policy"
+end
+
+-- A topic that is there already is not to be less safe than was asked for. Of a cluster alone: no other has replicas.
+local function check_replicas(topic, name, wants)
+  if not wants then return true end
+  local has, message, code = require "sediment.kafka.core".replicas(topic)
+  if not has then return nil, message, code end
+  if has >= wants then return true end
+  local fewer = "topic '%s' of the target already has %s, not %d: change that with kafka-reassign-partitions, or omit --replication"
+  return nil, fewer:format(name, numbers.count(has, "replica"), wants), "policy"
+end
+
+-- With what journal.lua knows of it: the time after which a member that was killed is missed.
+local function writable(target, wants)
+  target.waits, target.session_ms = wants.waits, wants.config and tonumber(wants.config.settings[MEMBER_SETTING]) or MEMBER_MS
+  return target
+end
+
+-- librdkafka takes a time of 0 for none, and gives the record its own. So a cluster is given the next one, wherever the source is read.
+local function without_zero(source, tell)
+  local records, told = source.records, false
+  local function tell_once()
+    if not told then tell() end
+    told = true
+  end
+  function source.copy_records(buffer, read)
+    if select(2, read:measure(1, #read)) == 0 then tell_once() end
+    must(buffer:extend(read, nil, nil, 1))
+  end
+  function source:records(...)
+    local next_record = records(self, ...)
+    return function()
+      local offset, key, value, timestamp, headers = next_record()
+      if timestamp ~= 0 then return offset, key, value, timestamp, headers end
+      tell_once()
+      return offset, key, value, 1, headers
+    end
+  end
+end
+
+--- TARGET, whose topic is made when it is missing, as the source's is. `wants`: tell(config, value), which hears what it cannot have of
+--- that; tell_zero(), which hears of a record whose time it cannot have; waits(group, ms), which hears what is waited for; replication, how
+--- many replicas it has; config, of its client.
+function ends.target(path, name, source, wants)
+  local store, message, code = open_store(path, false, true, wants.config)
+  if not store then return nil, message, code end
+  local topic, done
+  topic, message, code = store:topic(name)
+  if code == "unknown_topic" then topic, message, code = make_topic(store, name, source, path, wants) end
+  if topic then done, message, code = check_count(store, topic, source, name) end
+  if done then done, message, code = check_replicas(topic, name, wants.replication) end
+  if done and address.is_cluster(path) then
+    without_zero(source, wants.tell_zero)
+    require "sediment.kafka.core".never_resend(store)
+  end
+  if done then return writable(stored(store, topic, name, path), wants) end
+  store:close()
+  return nil, message, code
+end
+
+ends.stored, ends.make_topic, ends.check_replicas, ends.without_zero = stored, make_topic, check_replicas, without_zero
+ends.define_topic = define_topic
+
+return ends

@@ -1,0 +1,98 @@
+-- Consumer groups whose commits are carried over with a topic.
+local call = require "sediment.admin.call"
+local compare = require "sediment.copy.compare"
+local numbers = require "sediment.base.numbers"
+local group_status = require "sediment.admin.group_status"
+local queue_group = require "sediment.queue.group"
+local queues = require "sediment.admin.queues"
+
+local groups = {}
+
+local HAS_TASKS = "group '%s' is a queue with unfinished tasks, which its offsets have passed: finish them, or use backup"
+
+local function without_members(store, name, where)
+  local known, message, code = group_status.of(store, name)
+  if code == "not_found" then return { members = 0, offsets = {} } end
+  if not known then return nil, message, code end
+  if known.members == 0 then return known end
+  return nil, ("group '%s' has %s in %s: stop them before copying its offsets"):format(
+    name, numbers.count(known.members, "member"), where), "busy"
+end
+
+--- What each of these groups has committed of an end's topic: { name = { [p] = commit } }. nil, message, code; `busy`: one has members.
+function groups.look(names, at)
+  local found = {}
+  for _, name in ipairs(names) do
+    local known, message, code = without_members(at.store, name, at.where)
+    if not known then return nil, message, code end
+    found[name] = known.offsets[at.name] or {}
+  end
+  return found
+end
+
+--- The same of the source, whose groups are to have committed something.
+function groups.to_carry(names, source)
+  local found, message, code = groups.look(names, source)
+  if not found then return nil, message, code end
+  for _, name in ipairs(names) do
+    local stats = queues.stats(source.store, source.name, name)[1]
+    if stats and (stats.error or stats.pending + stats.delayed > 0) then return nil, HAS_TASKS:format(name), "busy" end
+    if stats then found[name] = queues.cursors(source.store, stats) end
+    if not next(found[name]) then return nil, ("group '%s' has no committed offsets for '%s'"):format(name, source.name), "not_found" end
+  end
+  return found
+end
+
+-- Where consumers have gone on in the target they are not sent back. A commit behind the end is of a topic that was there before.
+local function is_ahead(commit, at, partition) return commit and commit.offset > at and commit.offset <= partition.state.at end
+
+-- A list of { partition, offset, target's offset, the commit that the target has and keeps }, and what is to be committed.
+local function translated(commits, had, partitions)
+  local list, what = {}, {}
+  for _, partition in ipairs(partitions) do
+    local commit = commits[partition.p]
+    if commit then
+      local at, message, code = compare.translate(partition, commit.offset)
+      if not at then return nil, message, code end
+      local kept = is_ahead(had[partition.p], at, partition) and had[partition.p].offset or nil
+      list[#list + 1] = { partition.p, commit.offset, at, kept }
+      if not kept then what[partition.p] = { offset = at, metadata = commit.metadata } end
+    end
+  end
+  return list, what
+end
+
+local function commit(target, name, what)
+  if next(what) == nil then return true end
+  local consumer, message, code = target.store:consumer { group = name, topics = { target.name } }
+  if not consumer then return nil, message, code end
+  local done
+  done, message, code = consumer:commit({ [target.name] = what }, { sync = true })
+  local closed, why, because = consumer:close()
+  if not done then return nil, message, code end
+  return closed, why, because
+end
+
+--- Commits them for the target: a list of { partition, offset of the source, offset of the target, the commit there if that was further on
+--- and is kept } for each name. nil, message, code.
+function groups.carry(names, source, target, partitions)
+  local found, message, code = groups.to_carry(names, source)
+  local had
+  if found then had, message, code = groups.look(names, target) end
+  if not had then return nil, message, code end
+  local carried = {}
+  for _, name in ipairs(names) do
+    local list, what, why = translated(found[name], had[name], partitions)
+    if not list then return nil, ("group '%s': %s"):format(name, what), why end
+    local done
+    done, message, code = commit(target, name, what)
+    if not done then return nil, ("group '%s': %s"):format(name, message), code end
+    if call.is_local(target.store) and queues.list(source.store, source.name, name)[1] then
+      queue_group.set_hold(target.store, target.topic, name, true)
+    end
+    carried[name] = list
+  end
+  return carried
+end
+
+return groups

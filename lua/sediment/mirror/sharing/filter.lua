@@ -1,0 +1,98 @@
+-- Decides which of the records that a mirror has read are sent, and with which codec.
+-- Failures are raised as error objects.
+local Audit = require "sediment.mirror.audit"
+local Chunk = require "sediment.mirror.target.chunk"
+local Echoes = require "sediment.mirror.sharing.echoes"
+local Paths = require "sediment.mirror.paths"
+local Replay = require "sediment.mirror.sharing.resent_records"
+local Returns = require "sediment.mirror.sharing.expiry_echoes"
+local Rivals = require "sediment.mirror.sharing.expiry_conflicts"
+local compression = require "sediment.copy.compression"
+local errors = require "sediment.base.errors"
+local origins = require "sediment.mirror.sharing.origins"
+local registry = require "sediment.registry"
+
+---@class sediment.mirror.sharing.filter
+---@field session sediment.mirror.session
+---@field rivals sediment.mirror.sharing.expiry_conflicts
+---@field returns sediment.mirror.sharing.expiry_echoes
+---@field replay sediment.mirror.sharing.resent_records
+---@field echoes sediment.mirror.sharing.echoes
+---@field carry_schemas fun(records: any): true?, string?, string?
+---@field audit sediment.mirror.audit
+---@field paths sediment.mirror.paths
+---@field has_echoes? boolean so the target has writers of its own
+local Sieve = {}
+Sieve.__index = Sieve
+
+---@param session sediment.mirror.session
+---@return sediment.mirror.sharing.filter
+function Sieve.new(session)
+  local echoes = Echoes.new(session.source, session.target)
+  return setmetatable({
+    session = session, rivals = Rivals.new(session), replay = Replay.new(session),
+    echoes = echoes, returns = Returns.new(session, echoes),
+    audit = Audit.new(session), paths = Paths.new(session),
+    carry_schemas =
+      registry.carrier(session.source.log.store, session.target.store, session.job.registry),
+  }, Sieve)
+end
+
+local function select_echoes(self, p, records, skipped)
+  local carriers, state = records:carriers(Chunk.SOURCE_HEADER), self.session.state
+  for id, is_echo in pairs(self.echoes:find(carriers)) do
+    if is_echo then
+      for _, i in ipairs(carriers[id]) do skipped[i] = true end
+      self.has_echoes, state.mutual = true, 1
+    end
+  end
+  for id, indexes in pairs(carriers) do
+    local cluster = self.echoes.clusters[id]
+    if cluster then origins.forward(state, id, cluster) end
+    local last = indexes[#indexes]
+    if not skipped[last] then self.paths:forward(id, p, records:record(last).timestamp) end
+  end
+  self.audit:note(p, records, skipped)
+end
+
+-- A cluster's producer has one codec, so the first compressed records need a new session.
+local function choose_codec(session, records)
+  local codec = compression.choose(records, session.source.config, session.source.is_cluster)
+  if not codec or not session.target.is_cluster or session.job.codec then return end
+  session.job.codec = codec
+  errors.fail("resync", "the source has records that are compressed with %s", codec)
+end
+
+--- Removes from a record buffer what must not be sent. If that is all, their size still counts
+--- toward the chunk's, so that a step stays bounded.
+---@param p integer
+---@param records any
+---@param bytes integer their size
+function Sieve:apply(p, records, bytes)
+  if #records == 0 then return end
+  local session, skipped = self.session, {}
+  select_echoes(self, p, records, skipped)
+  self.replay:select(p, records, skipped)
+  self.rivals:select(p, records, skipped)
+  self.returns:select(p, records, skipped)
+  if next(skipped) then records:remove(skipped) end
+  if #records == 0 then
+    session.chunk.bytes = session.chunk.bytes + bytes
+    return session.pace(bytes)
+  end
+  choose_codec(session, records)
+  errors.must(self.carry_schemas(records))
+  session.watch:note(p, records)
+  self.paths:note(p, records)
+end
+
+--- Call after each step.
+---@param is_over boolean the pass has ended
+function Sieve:review(is_over)
+  self.audit:check(is_over)
+  if is_over then self.paths:check() end
+end
+
+function Sieve:close() self.rivals:close() end
+
+return Sieve

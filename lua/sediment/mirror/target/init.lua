@@ -1,0 +1,262 @@
+-- Writes a mirror's records and its progress to the target, in one transaction.
+-- Failures are raised as error objects.
+local Chunk = require "sediment.mirror.target.chunk"
+local Ledger = require "sediment.mirror.target.progress_topic"
+local cluster_configs = require "sediment.topic.cluster_configs"
+local core = require "sediment.core"
+local ends = require "sediment.copy.endpoint"
+local errors = require "sediment.base.errors"
+local remote = require "sediment.local.remote"
+local tasks = require "sediment.scheduler.tasks"
+local transaction = require "sediment.transaction"
+
+local must = errors.must
+
+local MIB = 1024 * 1024
+local DOUBT_MS = 3000
+local HIDDEN = "an open transaction hides records of topic '%s' in the target"
+local OLD = "records are older than the target's retention.ms; it will delete them soon, unless "
+  .. "you raise that"
+local GROWN = "added partitions to the shared topic '%s', which had %d and now has the source's "
+  .. "%d; its other producers may place keys in other partitions than before"
+
+---@class sediment.mirror.target
+---@field log table its end; see ends.lua
+---@field store any
+---@field name string
+---@field source_id? string
+---@field key string of the progress
+---@field is_cluster boolean
+---@field topics table<string, any> by name
+---@field config table
+---@field notify fun(message: string)
+---@field copied table<integer, number> where a copy of the source ends in each partition
+---@field ledger sediment.mirror.target.progress_topic
+---@field warn fun(name: string, message: string?)
+local Target = {}
+Target.__index = Target
+
+local function kafka() return require "sediment.kafka.core" end
+
+---@param topic string
+---@param source_id? string
+---@return string
+function Target.key_of(topic, source_id) return topic .. "/" .. (source_id or "") end
+
+--- Opens another topic that commits write to.
+---@param name string
+---@param config table if it is missing
+---@return any
+function Target:open_or_create(name, config)
+  local topic, message, code = self.store:topic(name)
+  if code == "unknown_topic" and self.is_cluster then
+    local define = require("sediment.kafka.internal_topics").define
+    topic, message, code = define(self.store, name, config, must(kafka().replicas(self.log.topic)))
+  elseif code == "unknown_topic" then
+    topic, message, code = tasks.define_topic(self.store, name, config)
+  end
+  self.topics[name] = must(topic, message, code)
+  return topic
+end
+
+-- Adding partitions would scatter a row, and one is enough for a table.
+local function row_config(given)
+  local config = {
+    ["cleanup.policy"] = "compact", partitions = 1, ["max.message.bytes"] = 17 * MIB,
+    ["message.timestamp.type"] = "CreateTime",
+  }
+  for name, value in pairs(given) do
+    config[cluster_configs.canonical((tostring(name):gsub("_", ".")))] = value
+  end
+  return config
+end
+
+--- Creates the topics that are missing.
+---@param store any
+---@param source sediment.mirror.source
+---@param job sediment.mirror.job
+---@param reports { notify: fun(message: string), warn: fun(name: string, message: string?) }
+---@return sediment.mirror.target
+function Target.open(store, source, job, reports)
+  local name, path = job.target_topic, job.target.path
+  local topic, message, code = store:topic(name)
+  if code == "unknown_topic" and job.changelog then
+    topic, message, code = ends.define_topic(store, path, name, row_config(job.config))
+  elseif code == "unknown_topic" then
+    local function tell(config)
+      reports.notify(("the target does not accept the source's %s"):format(config))
+    end
+    local wants = {
+      tell = tell, mirrored = source.config, is_shared = job.source_id ~= nil, configs = job.config,
+    }
+    function wants.tell_limits(why)
+      reports.notify("the target has the source's limits, so it may reject records: " .. why)
+    end
+    topic, message, code = ends.make_topic(store, name, source.log, path, wants)
+  end
+  local log = ends.stored(store, must(topic, message, code), name, path)
+  local self = setmetatable({
+    log = log, store = store, name = name, source_id = job.source_id, topics = { [name] = topic },
+    key = Target.key_of(name, job.source_id), is_cluster = log.is_cluster,
+    config = must(log.topic:config()), notify = reports.notify, warn = reports.warn, copied = {},
+  }, Target)
+  must(ends.check_replicas(topic, name, self.is_cluster and job.config.replication or nil))
+  self.ledger = Ledger.open(self)
+  if job.dead_letter then
+    local room = math.min(math.max(source.config["max.message.bytes"], MIB) + MIB, 1024 * MIB)
+    self:open_or_create(job.dead_letter, { cleanup_policy = "delete", max_message_bytes = room })
+  end
+  return self
+end
+
+---@return string
+function Target:transactional_id() return "sediment-mirror." .. self.key end
+
+---@return integer
+function Target:now() return self.is_cluster and core.wall_ms() or core.now(self.store) end
+
+--- Whether a record of the target has this mirror's id, if it has one.
+---@param headers? table[]
+---@param p? integer
+---@param offset? integer to count the records of a plain copy too
+---@return boolean
+function Target:is_ours(headers, p, offset)
+  if offset and offset < (self.copied[p] or 0) then return true end
+  return not self.source_id or Chunk.source_of(headers) == self.source_id
+end
+
+--- A record keeps the number of its partition.
+---@param count integer
+function Target:grow(count)
+  local before = must(self.log:count())
+  if before >= count then return end
+  local scheduler = not self.is_cluster and core.life(self.store).scheduler
+  if scheduler then
+    must(tasks.change_topics(scheduler, core.begin_partitions, self.log.topic, count))
+  end
+  local done, message, code = true, nil, nil ---@type any, string?, string?
+  if not scheduler or must(self.log:count()) < count then
+    done, message, code = self.log.topic:alter { partitions = count }
+  end
+  -- Another source may have added even more.
+  if not done and must(self.log:count()) < count then errors.fail(code, message) end
+  if done and self.source_id then self.notify(GROWN:format(self.name, before, count)) end
+end
+
+--- Whether no partition has a record. With `ever`, whether none has ever had one.
+---@param ever? boolean
+---@return boolean
+function Target:is_empty(ever)
+  for _, waits in ipairs { false, ever and self.is_cluster or nil } do
+    -- A broker that has just come back may briefly report an older log end.
+    if waits then must(self.log.topic:wait(0, DOUBT_MS, 0)) end
+    for p = 0, must(self.log:count()) - 1 do
+      if must(self.log:latest(p)) > (ever and 0 or must(self.log:earliest(p))) then return false end
+    end
+  end
+  return true
+end
+
+--- Warns once about records that the topic will delete as soon as they arrive.
+---@param records any a record buffer
+function Target:mind_retention(records)
+  local config = self.config
+  if self.has_warned or config["retention.ms"] < 0
+    or not config["cleanup.policy"]:find "delete" then
+    return
+  end
+  local _, oldest_ms = records:measure(1, #records)
+  if oldest_ms < 0 or config["message.timestamp.type"] == "LogAppendTime" then return end
+  self.has_warned = oldest_ms < self:now() - config["retention.ms"] and config["retention.ms"]
+  if self.has_warned then self.warn("old", OLD) end
+end
+
+--- Ends that warning once the retention has been changed.
+function Target:review_retention()
+  if not self.has_warned or self.has_warned == self.config["retention.ms"] then return end
+  self.has_warned = nil
+  self.warn("old", nil)
+end
+
+-- ---- writing ----
+
+local function commit_locally(self, chunk, may_lose, compresses)
+  local spans = chunk.spans
+  local done, message, code, outcome = self.store:transaction(function(tx)
+    if chunk.condition then chunk.condition(tx) end
+    for i = 1, #spans, 4 do
+      local first = (spans[i - 2] or 0) + 1
+      transaction.append_span(tx, self.topics[spans[i]], spans[i + 1], chunk.buffer, first,
+        spans[i + 2], compresses and spans[i] == self.name)
+    end
+  end, { sync = not may_lose })
+  if code ~= "too_large" or not compresses or chunk.count > 1 then
+    return done, message, code, outcome
+  end
+  return commit_locally(self, chunk, may_lose, false) -- A codec can make a record larger.
+end
+
+--- Returns true, or nil, message, code and whether it may have committed.
+---@param chunk sediment.mirror.target.chunk
+---@param waits? boolean until readers can see it
+---@param may_lose? boolean a power failure may undo it
+---@return any, string?, string?, any
+function Target:commit(chunk, waits, may_lose)
+  if not self.is_cluster then
+    return commit_locally(self, chunk, may_lose, chunk.buffer:codec() ~= nil)
+  end
+  local id = self:transactional_id()
+  local written, message, code, is_unknown =
+    kafka().transact_spans(self.store, id, chunk.buffer, chunk.spans, waits)
+  self.ledger:note_commit(written)
+  return written, message, code, is_unknown
+end
+
+--- The same as `scan`, but with open and aborted transactions, and only until `f` returns true.
+--- A log that has lost a commit marker hides its later records until its producer commits again.
+---@param p integer
+---@param f function
+---@param since_ms? number begins at the first record with at least this timestamp
+function Target:scan_uncommitted(p, f, since_ms)
+  local range = { partition = p, isolation = self.is_cluster and "uncommitted" or nil }
+  if since_ms then
+    local topic = self.log.topic
+    -- A cluster finds no record after an open transaction, which may end during the search.
+    local stable = self.is_cluster and must(kafka().ends(topic, p + 1, false))[p + 1]
+    range.from = must(topic:offset_for_time(math.max(since_ms, 0), p)) or stable
+    if not range.from then return end
+  end
+  local next_record, _, _, reader = self.log.topic:records(range)
+  for offset, key, value, timestamp, headers in next_record do
+    if f(offset, key, value, timestamp, headers) then break end
+  end
+  if reader then reader:close() end
+end
+
+--- Calls `f(offset, key, value, timestamp, headers)` for all that was committed to a partition.
+--- Raises `busy` if an open transaction hides some of it.
+---@param p integer
+---@param f function
+---@param pause fun(ms: integer)
+---@param from? integer
+function Target:scan(p, f, pause, from)
+  local to = must(self.log:latest(p))
+  from = from or must(self.log:earliest(p))
+  for _ = 1, 100 do
+    local open = self.is_cluster and kafka().reader or remote.reader
+    local reader = must(open(self.log.topic, p, from))
+    local offset, key, value, timestamp, headers = reader:next()
+    while offset do
+      f(offset, key, value, timestamp, headers)
+      offset, key, value, timestamp, headers = reader:next()
+    end
+    from = reader:position()
+    reader:close()
+    if key then errors.fail(value, key) end
+    if from >= to then return end
+    pause(50)
+  end
+  errors.fail("busy", HIDDEN, self.name)
+end
+
+return Target
