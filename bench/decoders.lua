@@ -1,7 +1,7 @@
 -- CPU time to decode a row of 15 columns into a Lua table, relative to lua-cjson on the same row as
 -- JSON. Run it with `make bench-changelogs`.
 local cjson = require "cjson"
-local json = require "sediment.table.json"
+local json = require "sediment.table.values.json"
 local serde = require "sediment.serde"
 local wire = require "serde.wire"
 

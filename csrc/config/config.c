@@ -203,7 +203,7 @@ sdm_partitioner sdm_config_partitioner(const sdm_config_set *topic) { return (sd
 
 bool sdm_config_is_tiered(const sdm_config_set *topic) { return topic->integer[REMOTE_STORAGE_ENABLE] != 0; }
 
-/* These configs are all that marks a topic of store:kv (table/kv.lua); releases with the same format reject any other. Their values may be
+/* These configs are all that marks a topic of store:kv (table/kv/init.lua); releases with the same format reject any other. Their values may be
 ** tuned, but a shorter delete.retention.ms asks for tombstones to leave sooner. */
 bool sdm_config_is_kv(const sdm_config_set *topic) {
   static const enum row OWN[] = { CLEANUP_POLICY, DELETE_RETENTION_MS, FLUSH_MS, MAX_MESSAGE_BYTES, SEGMENT_BYTES };

@@ -181,7 +181,7 @@ typedef struct sdml_lease sdml_lease;
 int sdml_ffi_lease_step(sdml_lease *l);
 void sdml_add_printer(lua_State *L);
 
-/* Adds the key on top of the stack to the array at `rows` (lua/sediment/table/origins.lua). */
+/* Adds the key on top of the stack to the array at `rows` (table/memory/origins.lua). */
 static inline void sdml_add_origin(lua_State *L, int rows, int *size, int64_t offset,
                                    int64_t timestamp) {
   lua_pushvalue(L, -1);

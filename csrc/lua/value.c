@@ -91,7 +91,7 @@ int sdml_encode_table_type(lua_State *L, int index, sdm_buf *out) {
   if (!lua_getmetatable(L, index)) return sdm_saved_put(out, SDM_SAVED_TABLE);
   bool array = is_cjson_constant(L, lua_gettop(L), SDM_SAVED_ARRAY_MT);
   bool known = array || is_cjson_constant(L, lua_gettop(L), SDM_SAVED_EMPTY_ARRAY_MT);
-  lua_pushliteral(L, "marks_array"); /* see base/json_marks.lua */
+  lua_pushliteral(L, "marks_array"); /* see serde/json/marks.lua */
   lua_rawget(L, -2);
   bool is_plain = lua_toboolean(L, -1);
   lua_pop(L, 2);

@@ -72,20 +72,20 @@ describe("loading", function()
   end)
 
   it("runs an edited file, even one of the same size, and names it in errors", function()
-    edit("table/kv.lua", "it is always shared", "IT IS ALWAYS SHARED")
+    edit("table/kv/init.lua", "it is always shared", "IT IS ALWAYS SHARED")
     local output = run(REQUIRE .. REMOVE_FILES .. [[
       local store = assert(sediment.open(STORE))
       print(pcall(store.kv, store, "t", { shared = false }))
       print(debug.getinfo(require("sediment.table.kv").open, "S").source)
     ]])
     assert.matches("IT IS ALWAYS SHARED", output)
-    assert.matches("@" .. directory .. "lua/sediment/table/kv.lua\n", output, 1, true)
+    assert.matches("@" .. directory .. "lua/sediment/table/kv/init.lua\n", output, 1, true)
   end)
 
   it("keeps the version that it found, until the program reloads all modules", function()
     assert.matches("always shared.*always SHARED", run(REQUIRE .. [[
       assert(os.execute("sed -i 's/always shared/always SHARED/' " .. TREE
-        .. "/sediment/table/kv.lua " .. TREE .. "/sediment/table/options.lua"))
+        .. "/sediment/table/kv/init.lua " .. TREE .. "/sediment/table/options.lua"))
       local function show(module)
         local store = assert(module.open(STORE))
         print(pcall(store.kv, store, "t", { shared = false }))
@@ -141,7 +141,7 @@ describe("loading", function()
   end)
 
   it("is not interrupted by a finalizer or a time limit", function()
-    edit("table/kv.lua", "\nlocal kv = {}", "\nlocal kv = ON_LOAD() or {}")
+    edit("table/kv/init.lua", "\nlocal kv = {}", "\nlocal kv = ON_LOAD() or {}")
     assert.equal("ok\ntrue\t1\n", run(REQUIRE .. [[
       function ON_LOAD()
         if collectgarbage "isrunning" then print "the collector runs" end
@@ -170,7 +170,7 @@ describe("loading", function()
   end)
 
   it("stays in the installation that the host's own search has chosen", function()
-    assert.equal("@" .. directory .. "lua/sediment/table/kv.lua\n", run(([[
+    assert.equal("@" .. directory .. "lua/sediment/table/kv/init.lua\n", run(([[
       local path = package.path
       package.path = %q
       table.insert(package.searchers or package.loaders, 2, function(name)
@@ -182,7 +182,8 @@ describe("loading", function()
   end)
 
   it("tries again after a module has failed to load", function()
-    edit("table/kv.lua", "\nlocal kv = {}", "\nlocal kv = assert(not FAILS, 'no memory') and {}")
+    edit("table/kv/init.lua", "\nlocal kv = {}",
+      "\nlocal kv = assert(not FAILS, 'no memory') and {}")
     assert.matches("^false\t.*no memory\nok\n$", run(REQUIRE .. [[
       local first = assert(sediment.open(STORE))
       FAILS = true

@@ -1,5 +1,5 @@
 -- add, incr and expire.
-local atomic = require "sediment.table.atomic"
+local atomic = require "sediment.table.rules.atomic"
 local of = require "state"
 local support = require "support"
 local suspended = require "suspended"

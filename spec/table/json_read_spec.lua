@@ -1,7 +1,7 @@
 -- The one-pass reader of format = "json" must agree with the general path through lua-cjson.
 local cjson = require "cjson"
 local core = require "sediment.core"
-local json = require "sediment.table.json"
+local json = require "sediment.table.values.json"
 
 local SCALARS = {
   "0", "-0", "-0.0", "7", "1.5", "1.50", "2.0", "1E2", "1e-05", "0.00001", "1e400", "-1e-400",

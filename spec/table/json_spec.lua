@@ -1,7 +1,7 @@
 -- format = "json": what a value keeps when it is read, edited and written back.
 local cjson = require "cjson"
 local disk = require "disk"
-local json = require "sediment.table.json"
+local json = require "sediment.table.values.json"
 local scripts = require "scripts"
 local support = require "support"
 

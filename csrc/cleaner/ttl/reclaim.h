@@ -4,7 +4,8 @@
 ** reverses the order, one segment at a time. The purge floor rises to each latest record that is
 ** removed, because a reader that has not seen it may still hold an older value of its key.
 ** After a crash between the two steps, only the tables know the removed keys. They find them by
-** table/memory/reclaimed.lua and table/shared/reclaimed.lua, or the sweep of the shared one does.
+** table/memory/reclaimed.lua and table/shared/changes/reclaimed.lua, or the sweep of the shared one
+** does.
 */
 #ifndef SDM_CLEANER_TTL_RECLAIM_H
 #define SDM_CLEANER_TTL_RECLAIM_H

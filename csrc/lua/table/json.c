@@ -1,5 +1,5 @@
 /* Prepares JSON text for lua-cjson, which rounds integers, may not tell [] from {}, and reads
-** fractions by the locale that it was loaded in. See lua/sediment/table/json.lua. */
+** fractions by the locale that it was loaded in. See lua/sediment/table/values/json.lua. */
 #include <stdio.h>
 #include <string.h>
 

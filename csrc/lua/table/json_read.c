@@ -1,5 +1,6 @@
-/* Decodes the usual JSON value of a table in one pass, to what lua/sediment/table/json.lua gets
-** from lua-cjson. It declines whatever is not standard JSON, so lua-cjson decides about that. */
+/* Decodes the usual JSON value of a table in one pass, to what lua/sediment/table/values/json.lua
+** gets from lua-cjson. It declines whatever is not standard JSON, so lua-cjson decides about that.
+** */
 #include <string.h>
 
 #include "lua/local.h"
@@ -159,7 +160,7 @@ static const char *read_number(reader *r, const char *p, int position) {
   }
   if (is_canonical(L, p, end, has_exponent)) return end;
   note_spelling(r, position, p, end);
-  if (end - p > EXACT_DIGITS) list_place(r, position, false); /* for base/long_decimals.lua */
+  if (end - p > EXACT_DIGITS) list_place(r, position, false); /* for serde/json/long_decimals.lua */
   return end;
 }
 

@@ -1,4 +1,4 @@
-/* The userdata behind a shared table (lua/sediment/table/shared.lua). */
+/* The userdata behind a shared table (lua/sediment/table/shared/init.lua). */
 #ifndef SDM_LUA_TABLE_MAP_H
 #define SDM_LUA_TABLE_MAP_H
 

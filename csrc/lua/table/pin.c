@@ -1,4 +1,4 @@
-/* A shared table's file as of one moment, for change feeds (lua/sediment/table/shared/cursor.lua).
+/* A shared table's file as of one moment, for change feeds (table/shared/changes/cursor.lua).
 **
 ** The heap is the list of the file's changes, and a key keeps its slot. So a file that is kept
 ** mapped tells which keys existed at that moment, also after it was replaced. A method returns

@@ -3,7 +3,7 @@
 local call = require "sediment.admin.call"
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
-local versions = require "sediment.table.versions"
+local versions = require "sediment.table.rules.versions"
 
 local keys = {}
 

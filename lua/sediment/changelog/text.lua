@@ -1,7 +1,7 @@
 -- JSON as text, so that numbers keep their digits and members their order. Input has been checked
 -- by the scanner. Failures are raised as error objects.
 local core = require "sediment.core"
-local quote = require "sediment.base.json_quote"
+local quote = require "sediment.serde.json.quote"
 
 local text = {}
 

@@ -3,7 +3,7 @@ local check = require "sediment.base.check"
 local errors = require "sediment.base.errors"
 local format = require "sediment.format"
 local registry_option = require "sediment.command.registry"
-local shown_key = require "sediment.table.shown_key"
+local shown_key = require "sediment.table.values.shown_key"
 
 local formats = {}
 

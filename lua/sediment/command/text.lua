@@ -1,6 +1,6 @@
 -- How the command writes numbers, times, bytes and tables, and reads times.
 local numbers = require "sediment.base.numbers"
-local quoted = require "sediment.base.json_quote"
+local quoted = require "sediment.serde.json.quote"
 local unicode = require "sediment.base.unicode"
 
 local text = { grouped = numbers.grouped, count = numbers.count }

@@ -2,7 +2,7 @@
 local Reader = require "sediment.changelog.reader"
 local errors = require "sediment.base.errors"
 local lua_value = require "sediment.format.lua_value"
-local marks = require "sediment.base.json_marks"
+local marks = require "sediment.serde.json.marks"
 local registry = require "sediment.registry"
 local reject = require("sediment.changelog.text").reject
 

@@ -1,7 +1,7 @@
 -- Converts JSON text into the Lua values that the formats return. It needs no lua-cjson.
 local core = require "sediment.core"
-local long_decimals = require "sediment.base.long_decimals"
-local marks = require "sediment.base.json_marks"
+local long_decimals = require "sediment.serde.json.long_decimals"
+local marks = require "sediment.serde.json.marks"
 local reject = require("sediment.changelog.text").reject
 local serde = require "sediment.serde"
 

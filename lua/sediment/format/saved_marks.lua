@@ -1,6 +1,6 @@
--- Carries base/json_marks.lua through a checkpoint, whose tables are numbered.
-local long_decimals = require "sediment.base.long_decimals"
-local marks = require "sediment.base.json_marks"
+-- Carries serde/json/marks.lua through a checkpoint, whose tables are numbered.
+local long_decimals = require "sediment.serde.json.long_decimals"
+local marks = require "sediment.serde.json.marks"
 
 local saved_marks = {}
 

@@ -2,7 +2,7 @@
 --
 -- A commit covers only records that `on_record` has returned from, or that became dead letters.
 -- However a run ends, the next one resumes at the first record that was not handled.
-local Batch = require "sediment.table.batch"
+local Batch = require "sediment.table.kv.batch"
 local Checkpoint = require "sediment.job.checkpoint"
 local Committer = require "sediment.job.commit"
 local commits = require "sediment.job.commit.schedule"
@@ -352,7 +352,7 @@ end
 ---@field source table
 ---@field committer table
 ---@field script table
----@field batch sediment.table.batch
+---@field batch sediment.table.kv.batch
 ---@field committed { records: integer, dead_letters: integer, late: integer }
 ---@field recovers_at? integer after `recover`: the count of records at which it has recovered
 ---@field has_begun? boolean

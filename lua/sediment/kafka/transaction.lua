@@ -1,12 +1,12 @@
 -- An attempt of store:transaction on a cluster. It buffers the writes, and its commit sends them as
 -- one Kafka transaction. Nothing is read, so there are no conflicts.
-local access = require "sediment.table.access"
-local changes = require "sediment.table.change"
+local access = require "sediment.table.rules.access"
+local changes = require "sediment.table.rules.change"
 local check = require "sediment.base.check"
 local claims = require "sediment.consumer.claims"
 local core = require "sediment.kafka.core"
-local expiry = require "sediment.table.expiry"
-local placement = require "sediment.table.placement"
+local expiry = require "sediment.table.rules.expiry"
+local placement = require "sediment.table.rules.placement"
 local to_key = require("sediment.core").key
 local transaction = require "sediment.transaction"
 local usage = require "sediment.base.usage"

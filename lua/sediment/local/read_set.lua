@@ -3,7 +3,7 @@
 -- Before the function runs again, the keys that it has read are read from their tables, and then
 -- brought forward through the log to one moment between two commits. A run that uses only these
 -- values needs no check.
-local IGNORED = require("sediment.table.deadlines").IGNORED
+local IGNORED = require("sediment.table.rules.deadlines").IGNORED
 local core = require "sediment.core"
 local partitioner = require "sediment.topic.partitioner"
 local steps = require "sediment.table.shared.steps"

@@ -1,4 +1,4 @@
--- State tables of a local store: what sediment/table.lua reads and writes the log through.
+-- State tables of a local store: what sediment/table/init.lua reads and writes the log through.
 local Scheduler = require "sediment.scheduler"
 local append_queue = require "sediment.scheduler.append_queue"
 local check = require "sediment.base.check"

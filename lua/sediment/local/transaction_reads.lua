@@ -1,14 +1,14 @@
 -- What an attempt on a local store reads (local/transaction.lua), and whether that still holds.
 --
--- The attempt is the instant of its reads (table/deadlines.lua). A run that only reads one snapshot
--- takes effect when that was taken, so it has nothing else to check.
+-- The attempt is the instant of its reads (table/rules/deadlines.lua). A run that only reads one
+-- snapshot takes effect when that was taken, so it has nothing else to check.
 local Snapshot = require "sediment.table.shared.snapshot"
-local Uncommitted = require "sediment.table.uncommitted"
-local access = require "sediment.table.access"
+local Uncommitted = require "sediment.table.rules.uncommitted"
+local access = require "sediment.table.rules.access"
 local calls = require "sediment.local.transaction_calls"
 local core = require "sediment.core"
-local deadlines = require "sediment.table.deadlines"
-local kv_topic = require "sediment.table.kv_topic"
+local deadlines = require "sediment.table.rules.deadlines"
+local kv_topic = require "sediment.table.kv.topic"
 local ranges = require "sediment.transaction.ranges"
 local read_set = require "sediment.local.read_set"
 

@@ -3,7 +3,7 @@
 local check = require "sediment.base.check"
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
-local quote = require "sediment.base.json_quote"
+local quote = require "sediment.serde.json.quote"
 
 local bundle = {}
 

@@ -3,7 +3,7 @@
 -- A Connect schema is a tree without unions, and has no name for some of Avro's logical types. Such
 -- a part is converted by the decoder instead, and is described as "string" or "any".
 local core = require "sediment.core"
-local quoted = require "sediment.base.json_quote"
+local quoted = require "sediment.serde.json.quote"
 
 local avro_connect = {}
 

@@ -1,8 +1,8 @@
 -- Decodes the values of a schema registry: Avro, Protobuf and JSON Schema.
 local avro = require "sediment.serde.avro"
 local avro_connect = require "sediment.serde.avro_connect"
-local long_decimals = require "sediment.base.long_decimals"
-local marks = require "sediment.base.json_marks"
+local long_decimals = require "sediment.serde.json.long_decimals"
+local marks = require "sediment.serde.json.marks"
 local optional_module = require "sediment.base.optional_module"
 local program = require "sediment.serde.program"
 local protobuf = require "sediment.serde.protobuf"

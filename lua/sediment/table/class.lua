@@ -1,14 +1,14 @@
 -- The methods and argument checks that in-memory and shared tables have in common.
-local access = require "sediment.table.access"
-local atomic = require "sediment.table.atomic"
+local access = require "sediment.table.rules.access"
+local atomic = require "sediment.table.rules.atomic"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
-local freshness = require "sediment.table.freshness"
+local freshness = require "sediment.table.kv.freshness"
 local methods = require "sediment.table.methods"
-local offsets = require "sediment.table.offsets"
-local ordered = require "sediment.table.ordered"
-local retention = require "sediment.table.retention"
+local offsets = require "sediment.table.rules.returned_offsets"
+local ordered = require "sediment.table.shared.ordered"
+local retention = require "sediment.table.rules.retention"
 local usage = require "sediment.base.usage"
 local vigil = require "sediment.table.vigil"
 local write = require "sediment.table.write"
@@ -186,7 +186,7 @@ function class.new()
   ---@field name string the topic
   ---@field package iterate function
   ---@field package find function
-  ---@field package returned sediment.table.offsets
+  ---@field package returned sediment.table.rules.returned_offsets
   local Table = { __name = "sediment.table", __newindex = reject_field, __tostring = to_string }
   Table.__index, Table.__close = Table, close
   local check_open = open_check_for(Table)

@@ -1,12 +1,12 @@
 -- The fields of state tables, each under the module that owns it. A table rejects new fields once
 -- it is open, so a field without a value is false.
 local core = require "sediment.core"
-local offsets = require "sediment.table.offsets"
+local offsets = require "sediment.table.rules.returned_offsets"
 
 local fields = {}
 
 ---@class sediment.table.fields
---- table.lua:
+--- table/init.lua:
 ---@field log sediment.table.log
 ---@field scheduler sediment.scheduler
 ---@field store any
@@ -32,7 +32,7 @@ local fields = {}
 ---@field verified_ms number when a record was last compared with the log
 --- lookout.lua:
 ---@field current_ms number when it last found the table current
----@field lookout sediment.table.lookout|false of a table that follows a cluster
+---@field lookout sediment.table.update.idle_poller|false of a table that follows a cluster
 --- vigil.lua:
 ---@field vigil sediment.table.vigil|false
 --- freshness.lua:
@@ -41,15 +41,15 @@ local fields = {}
 --- concurrent_reads.lua:
 ---@field read_update sediment.table.read_update|false the one in flight
 --- kv_topic.lua:
----@field kv sediment.table.kv_topic|false
+---@field kv sediment.table.kv.topic|false
 --- retention.lua:
----@field retention sediment.table.retention|false
+---@field retention sediment.table.rules.retention|false
 ---@field unchecked integer how many more writes need no check
 ---@field longest_ttl number of a put or add so far
 --- offsets.lua:
----@field returned sediment.table.offsets
+---@field returned sediment.table.rules.returned_offsets
 --- scheduling.lua:
----@field allowance sediment.table.allowance|false
+---@field allowance sediment.table.update.fetch_timeout|false
 ---@field follower thread|false the coroutine that follows the topic
 ---@field retry sediment.retry|false of a table that follows it
 ---@field updates_on_read boolean nothing follows the topic in the background any more
@@ -69,7 +69,7 @@ local fields = {}
 ---@field values table<string, any>
 ---@field live integer the number of values
 ---@field added integer how many keys were ever added
----@field origins sediment.table.origins
+---@field origins sediment.table.memory.origins
 ---@field indexes table|false
 ---@field versions table<string, sediment.table.version[]>
 ---@field unsettled table<string, true>
@@ -133,7 +133,7 @@ local fields = {}
 ---@field is_lagging boolean
 ---@field must_block boolean for a read that cannot yield
 ---@field until_ms number|false when the first update leaves the rest to the background
---- kafka/table/shared.lua:
+--- kafka/table/follower.lua:
 ---@field verified table<integer, true>
 ---@field is_sampled boolean the file was compared with samples of a cluster's log
 ---@field follow boolean

@@ -1,7 +1,7 @@
 -- The options of store:table, and what is misuse of them.
 local all = require "sediment.base.check"
 local format = require "sediment.format"
-local formats = require "sediment.table.formats"
+local formats = require "sediment.table.values.formats"
 
 local table_options = {}
 

@@ -2,7 +2,7 @@
 -- following table has (lookout.lua). All waiters of a table share one vigil and its requests.
 --
 -- A waiter may be dropped at any yield, so nothing here needs to be undone when it leaves.
-local Lookout = require "sediment.table.lookout"
+local Lookout = require "sediment.table.update.idle_poller"
 local core = require "sediment.core"
 local transient = require "sediment.base.transient"
 

@@ -5,7 +5,7 @@
 local Poller = require "sediment.scheduler.poller"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
-local kv_topic = require "sediment.table.kv_topic"
+local kv_topic = require "sediment.table.kv.topic"
 local vigil = require "sediment.table.vigil"
 
 ---@class sediment.watcher

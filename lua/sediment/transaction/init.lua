@@ -1,13 +1,13 @@
 -- store:transaction for both backends: the object `tx`, and running its function until it commits.
-local access = require "sediment.table.access"
-local atomic = require "sediment.table.atomic"
+local access = require "sediment.table.rules.access"
+local atomic = require "sediment.table.rules.atomic"
 local check = require "sediment.base.check"
 local class = require "sediment.table.class"
 local consumer_options = require "sediment.consumer.options"
-local deferred = require "sediment.table.deferred"
-local keyed = require "sediment.table.keyed"
+local deferred = require "sediment.table.kv.deferred"
+local keyed = require "sediment.table.values.keyed"
 local lapses = require "sediment.transaction.lapses"
-local ordered = require "sediment.table.ordered"
+local ordered = require "sediment.table.shared.ordered"
 local transient = require "sediment.base.transient"
 local usage = require "sediment.base.usage"
 

@@ -1,6 +1,6 @@
 -- The parts of key ranges that a transaction has read.
 local less = require("sediment.table.shared.sorted_keys").less
-local ordered = require "sediment.table.ordered"
+local ordered = require "sediment.table.shared.ordered"
 
 local ranges = {}
 

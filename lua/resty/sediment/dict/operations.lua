@@ -3,7 +3,7 @@
 --
 -- A table hides a key from its deadline on, so the dict's expiry is part of the value. The record's
 -- deadline is later, which leaves get_stale something to read.
-local atomic = require "sediment.table.atomic"
+local atomic = require "sediment.table.rules.atomic"
 local core = require "sediment.core"
 local encoding = require "resty.sediment.dict.encoding"
 local room = require "resty.sediment.dict.room"

@@ -6,7 +6,7 @@ local Scheduler = require "sediment.scheduler"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
 local kv = require "sediment.table.kv"
-local retention = require "sediment.table.retention"
+local retention = require "sediment.table.rules.retention"
 
 local storage = {}
 

@@ -2,7 +2,7 @@
 local arguments = require "sediment.command.arguments"
 local call = require "sediment.admin.call"
 local core = require "sediment.core"
-local dict_values = require "sediment.table.dict_values"
+local dict_values = require "sediment.table.kv.dict_values"
 local errors = require "sediment.base.errors"
 local formats = require "sediment.command.formats"
 local json = require "sediment.command.json"

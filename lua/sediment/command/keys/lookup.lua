@@ -7,8 +7,8 @@
 local call = require "sediment.admin.call"
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
-local same_log = require "sediment.table.shared.same_log"
-local versions = require "sediment.table.versions"
+local same_log = require "sediment.table.update.same_log"
+local versions = require "sediment.table.rules.versions"
 
 local lookup = {}
 

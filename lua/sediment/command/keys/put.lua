@@ -1,7 +1,7 @@
 -- sediment put
 local arguments = require "sediment.command.arguments"
 local core = require "sediment.core"
-local dict_values = require "sediment.table.dict_values"
+local dict_values = require "sediment.table.kv.dict_values"
 local errors = require "sediment.base.errors"
 local formats = require "sediment.command.formats"
 local kv = require "sediment.table.kv"

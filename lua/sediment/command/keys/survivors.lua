@@ -3,7 +3,7 @@
 local call = require "sediment.admin.call"
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
-local history = require "sediment.table.history"
+local history = require "sediment.table.memory.history"
 local keys = require "sediment.admin.keys"
 local Spill = require "sediment.command.keys.spill"
 local text = require "sediment.command.text"

@@ -3,7 +3,7 @@
 local check = require "sediment.base.check"
 local Spill = require "sediment.command.keys.spill"
 local errors = require "sediment.base.errors"
-local versions = require "sediment.table.versions"
+local versions = require "sediment.table.rules.versions"
 
 local SPILL_RECORDS = 2 ^ 20 -- The input's size is unknown. This one needs about 1 MB of buffers.
 local REMEDY = "to get the latest values, load the output of `sediment dump --json` into an empty "

@@ -1,10 +1,10 @@
 -- What a job's commit must find unchanged. A job cannot run its records again, so only a change by
 -- another writer counts: neither a deadline that passes nor the tombstone that follows it.
 local SortedKeys = require "sediment.table.shared.sorted_keys"
-local access = require "sediment.table.access"
-local deadlines = require "sediment.table.deadlines"
+local access = require "sediment.table.rules.access"
+local deadlines = require "sediment.table.rules.deadlines"
 local errors = require "sediment.base.errors"
-local shown_key = require "sediment.table.shown_key"
+local shown_key = require "sediment.table.values.shown_key"
 local transaction = require "sediment.transaction"
 local transient = require "sediment.base.transient"
 

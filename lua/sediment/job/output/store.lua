@@ -2,7 +2,7 @@
 local check = require "sediment.base.check"
 local core = require "sediment.core"
 local internal_topics = require "sediment.job.internal_topics"
-local keyed = require "sediment.table.keyed"
+local keyed = require "sediment.table.values.keyed"
 local lapses = require "sediment.job.output.unchecked_errors"
 local partitioner = require "sediment.topic.partitioner"
 local proxy = require "sediment.job.proxy"
@@ -11,7 +11,7 @@ local tables = require "sediment.job.output.table"
 local tasks = require "sediment.scheduler.tasks"
 local transaction = require "sediment.job.output.transaction"
 
-local UNKNOWN = require("sediment.table.access").UNCOMMITTED
+local UNKNOWN = require("sediment.table.rules.access").UNCOMMITTED
 local BATCH = {
   compression = "string", delay = "any", partition = "any", sync = "boolean", ttl = "any",
 }

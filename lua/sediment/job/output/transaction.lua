@@ -1,8 +1,8 @@
 -- An attempt of store:transaction in an exactly-once job. It becomes a part of the job's commit,
 -- which then depends on the keys and ranges that it has read.
-local access = require "sediment.table.access"
+local access = require "sediment.table.rules.access"
 local conditions = require "sediment.job.output.conditions"
-local freshness = require "sediment.table.freshness"
+local freshness = require "sediment.table.kv.freshness"
 local lapses = require "sediment.job.output.unchecked_errors"
 local ranges = require "sediment.transaction.ranges"
 local tables = require "sediment.job.output.table"

@@ -5,7 +5,7 @@
 --   w<end><key>   the value of a window for which on_close has not been called
 local Emitted = require "sediment.job.window.emitted"
 local check = require "sediment.base.check"
-local codec = require "sediment.table.codec"
+local codec = require "sediment.table.values.codec"
 local conditions = require "sediment.job.output.conditions"
 local errors = require "sediment.base.errors"
 local format = require "sediment.format"

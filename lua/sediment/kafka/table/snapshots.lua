@@ -7,7 +7,7 @@
 local closed = require "sediment.base.closed"
 local kafka_core = require "sediment.kafka.core"
 local core = require "sediment.core"
-local identity = require "sediment.kafka.table.identity"
+local identity = require "sediment.kafka.table.cluster_ids"
 local samples = require "sediment.kafka.table.samples"
 local Scheduler = require "sediment.scheduler"
 local tasks = require "sediment.scheduler.tasks"

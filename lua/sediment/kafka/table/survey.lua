@@ -1,4 +1,4 @@
--- Describes a topic for table/lookout.lua, with four requests and without downloading a record.
+-- Describes a topic for the idle poller, with four requests and without downloading a record.
 local core = require "sediment.kafka.core"
 
 local LOG_START = -1

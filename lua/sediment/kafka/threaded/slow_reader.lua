@@ -1,5 +1,6 @@
--- A table's reader with more time than the store's (table/allowance.lua). It has a worker thread
--- and connections of its own, so that no other call waits for it or inherits its limits.
+-- A table's reader with more time than the store's (table/update/fetch_timeout.lua). It has a
+-- worker thread and connections of its own, so that no other call waits for it or inherits its
+-- limits.
 local agents = require "sediment.kafka.threaded.agents"
 local check = require "sediment.base.check"
 local reading = require "sediment.kafka.threaded.reading"
@@ -15,7 +16,7 @@ end
 
 --- Takes the arguments of reading.of_log after the allowance.
 ---@param store table
----@param allowance sediment.table.allowance
+---@param allowance sediment.table.update.fetch_timeout
 ---@return table? reader, string?, string?
 return function(store, allowance, ...)
   local usual = store.agents

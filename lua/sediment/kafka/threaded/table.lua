@@ -1,4 +1,4 @@
--- State tables of a cluster's topics in nginx: table/memory.lua over a log that agents read.
+-- State tables of a cluster's topics in nginx: table/memory/init.lua over a log that agents read.
 local check = require "sediment.base.check"
 local table_options = require "sediment.table.options"
 local connection = require "sediment.kafka.threaded.connection"
@@ -11,7 +11,7 @@ local slow_reader = require "sediment.kafka.threaded.slow_reader"
 local topics = require "sediment.kafka.threaded.topic"
 local watch = require "sediment.kafka.threaded.watch"
 
--- What the table reads the log by, as sediment/kafka/table.lua has it; `topic` is one of resty.sediment's.
+-- What the table reads the log by, as sediment/kafka/table/init.lua has it; `topic` is one of resty.sediment's.
 local client = { known_topic = topics.new }
 local log = new_log(client)
 

@@ -7,16 +7,16 @@
 -- Callbacks may raise or yield. They therefore run before anything changes, except on_change,
 -- which runs after everything has.
 local core = require "sediment.core"
-local expiry = require "sediment.table.expiry"
-local lending = require "sediment.table.memory.lending"
+local expiry = require "sediment.table.rules.expiry"
+local lending = require "sediment.table.memory.invalidation"
 local lookahead = require "sediment.table.memory.lookahead"
-local origins = require "sediment.table.origins"
+local origins = require "sediment.table.memory.origins"
 local partitioner = require "sediment.topic.partitioner"
 local published = require "sediment.table.memory.published"
-local table_index = require "sediment.table.index"
-local table_snapshot = require "sediment.table.snapshot"
-local turn = require "sediment.table.memory.turn"
-local versions = require "sediment.table.versions"
+local table_index = require "sediment.table.memory.index"
+local table_snapshot = require "sediment.table.memory.snapshot"
+local turn = require "sediment.table.update.lock"
+local versions = require "sediment.table.rules.versions"
 
 local contents = {}
 

@@ -6,16 +6,16 @@
 local backend = require "sediment.table.backend"
 local contents = require "sediment.table.memory.contents"
 local core = require "sediment.core"
-local isolation = require "sediment.table.isolation"
-local origins = require "sediment.table.origins"
+local isolation = require "sediment.table.update.isolation"
+local origins = require "sediment.table.memory.origins"
 local published = require "sediment.table.memory.published"
 local reclaimed = require "sediment.table.memory.reclaimed"
 local record_size = require "sediment.topic.record_size"
-local run_round = require "sediment.table.round"
-local sync = require "sediment.table.sync"
-local table_snapshot = require "sediment.table.snapshot"
-local turn = require "sediment.table.memory.turn"
-local versions = require "sediment.table.versions"
+local run_round = require "sediment.table.update.round"
+local sync = require "sediment.table.update.sync"
+local table_snapshot = require "sediment.table.memory.snapshot"
+local turn = require "sediment.table.update.lock"
+local versions = require "sediment.table.rules.versions"
 
 local follower = {}
 

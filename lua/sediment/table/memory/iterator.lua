@@ -1,6 +1,6 @@
 -- Iterates over keys of an in-memory table that may change during the loop.
-local deadlines = require "sediment.table.deadlines"
-local lending = require "sediment.table.memory.lending"
+local deadlines = require "sediment.table.rules.deadlines"
+local lending = require "sediment.table.memory.invalidation"
 local published = require "sediment.table.memory.published"
 
 local function remaining(set, before, visited, count)

@@ -1,7 +1,7 @@
 -- Reads of an in-memory table that do not move its position.
 local record_size = require "sediment.topic.record_size"
-local turn = require "sediment.table.memory.turn"
-local versions = require "sediment.table.versions"
+local turn = require "sediment.table.update.lock"
+local versions = require "sediment.table.rules.versions"
 
 local lookahead = {}
 

@@ -3,9 +3,9 @@
 -- An update changes the table in place, and may yield. Until it ends, `before` has the old entry of
 -- each key that it has changed, and everyone but its own callbacks reads those. Most updates end
 -- before anyone looks, so the old entries go into a flat undo log, and are indexed on demand.
-local index_keys = require "sediment.table.index_keys"
-local origins = require "sediment.table.origins"
-local turn = require "sediment.table.memory.turn"
+local index_keys = require "sediment.table.memory.index.keys"
+local origins = require "sediment.table.memory.origins"
+local turn = require "sediment.table.update.lock"
 
 local published = {}
 

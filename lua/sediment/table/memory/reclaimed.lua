@@ -4,10 +4,10 @@
 --
 -- The record lies at or below the purge floor, which need not have moved. So the table keeps going
 -- round its keys, a bounded number in each second.
-local expiry = require "sediment.table.expiry"
+local expiry = require "sediment.table.rules.expiry"
 local lookahead = require "sediment.table.memory.lookahead"
-local origins = require "sediment.table.origins"
-local table_snapshot = require "sediment.table.snapshot"
+local origins = require "sediment.table.memory.origins"
+local table_snapshot = require "sediment.table.memory.snapshot"
 
 local reclaimed = {}
 

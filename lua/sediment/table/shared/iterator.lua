@@ -4,7 +4,7 @@
 -- continues in whichever is current. It lists a few keys at a time, and looks each one up when its
 -- turn comes.
 local errors = require "sediment.base.errors"
-local ordered = require "sediment.table.ordered"
+local ordered = require "sediment.table.shared.ordered"
 local range = require "sediment.table.shared.range"
 
 local REPAIRS = 10

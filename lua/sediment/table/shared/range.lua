@@ -1,7 +1,7 @@
 -- Reads a shared table in the order of its keys. The position is the last key, so a walk continues
 -- in whichever file or overlay is current, and each value is read when its turn comes.
 local compiled = require "sediment.topic.compiled"
-local deadlines = require "sediment.table.deadlines"
+local deadlines = require "sediment.table.rules.deadlines"
 local errors = require "sediment.base.errors"
 local less = require("sediment.table.shared.sorted_keys").less
 

@@ -1,6 +1,6 @@
 -- Reads a shared table as of one instant, whatever is published later. Each entry links to the one
 -- that it replaces, and the pin keeps their file mapped (csrc/lua/table/pin.c).
-local deadlines = require "sediment.table.deadlines"
+local deadlines = require "sediment.table.rules.deadlines"
 
 local Snapshot = {}
 Snapshot.__index = Snapshot

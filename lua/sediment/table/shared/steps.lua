@@ -1,7 +1,7 @@
 -- How the steps of a shared table's work are run.
 local backend = require "sediment.table.backend"
 local core = require "sediment.core"
-local scheduling = require "sediment.table.scheduling"
+local scheduling = require "sediment.table.update.background"
 local tasks = require "sediment.scheduler.tasks"
 local transient = require "sediment.base.transient"
 

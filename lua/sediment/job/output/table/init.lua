@@ -1,21 +1,21 @@
 -- A state table as an exactly-once job sees it: writes go to the outbox, and reads see them.
 local View = require "sediment.job.output.table.view"
-local access = require "sediment.table.access"
-local atomic = require "sediment.table.atomic"
-local changes = require "sediment.table.change"
+local access = require "sediment.table.rules.access"
+local atomic = require "sediment.table.rules.atomic"
+local changes = require "sediment.table.rules.change"
 local check = require "sediment.base.check"
 local class = require "sediment.table.class"
 local coalescing = require "sediment.job.output.coalescing"
 local conditions = require "sediment.job.output.conditions"
-local deadlines = require "sediment.table.deadlines"
-local expiry = require "sediment.table.expiry"
-local freshness = require "sediment.table.freshness"
+local deadlines = require "sediment.table.rules.deadlines"
+local expiry = require "sediment.table.rules.expiry"
+local freshness = require "sediment.table.kv.freshness"
 local lapses = require "sediment.job.output.unchecked_errors"
 local methods = require "sediment.table.methods"
-local offsets = require "sediment.table.offsets"
-local ordered = require "sediment.table.ordered"
-local retention = require "sediment.table.retention"
-local small_integers = require "sediment.base.small_integers"
+local offsets = require "sediment.table.rules.returned_offsets"
+local ordered = require "sediment.table.shared.ordered"
+local retention = require "sediment.table.rules.retention"
+local small_integers = require "sediment.table.values.small_integers"
 local usage = require "sediment.base.usage"
 local write = require "sediment.table.write"
 
@@ -160,7 +160,7 @@ end
 ---@param self sediment.job.table
 ---@param state table
 ---@param key string
----@param change sediment.table.change
+---@param change sediment.table.rules.change
 ---@param instant? sediment.table.instant
 ---@return any, any, string?
 function tables.modify(self, state, key, change, instant)

@@ -1,14 +1,14 @@
 -- The contents of a table with a job's uncommitted writes. What iterations and counts need is
 -- brought up to date only when one of them is called, and only for the keys that have changed.
 local Members = require "sediment.job.output.table.index_lookup"
-local Uncommitted = require "sediment.table.uncommitted"
-local access = require "sediment.table.access"
+local Uncommitted = require "sediment.table.rules.uncommitted"
+local access = require "sediment.table.rules.access"
 local check = require "sediment.base.check"
 local errors = require "sediment.base.errors"
-local index_keys = require "sediment.table.index_keys"
-local table_index = require "sediment.table.index"
+local index_keys = require "sediment.table.memory.index.keys"
+local table_index = require "sediment.table.memory.index"
 local winner = require "sediment.job.output.table.winning_version"
-local warnings = require "sediment.table.warnings"
+local warnings = require "sediment.table.rules.warnings"
 
 ---@class sediment.job.view
 ---@field state table
@@ -16,7 +16,7 @@ local warnings = require "sediment.table.warnings"
 ---@field target sediment.job.target
 ---@field touched string[] the target's list, which a commit replaces
 ---@field seen integer how many of those have been noted
----@field uncommitted sediment.table.uncommitted
+---@field uncommitted sediment.table.rules.uncommitted
 ---@field cursor any reports the changes of other writers, once a key has been noted
 ---@field gains table<string, integer> what each key adds to the table's count
 ---@field gain integer their sum

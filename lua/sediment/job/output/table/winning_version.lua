@@ -1,12 +1,12 @@
 -- Which record of a key a table will show once a job's appends are committed. Unlike a put, an
--- append can lose to a record in another partition (table/versions.lua).
+-- append can lose to a record in another partition (table/rules/versions.lua).
 local check = require "sediment.base.check"
-local deadlines = require "sediment.table.deadlines"
+local deadlines = require "sediment.table.rules.deadlines"
 local errors = require "sediment.base.errors"
 local lookahead = require "sediment.table.memory.lookahead"
 local partitioner = require "sediment.topic.partitioner"
-local placement = require "sediment.table.placement"
-local versions = require "sediment.table.versions"
+local placement = require "sediment.table.rules.placement"
+local versions = require "sediment.table.rules.versions"
 
 local function partitions_of(state, key, own)
   local p, others = own.options and check.position(own.options.partition), nil

@@ -1,0 +1,58 @@
+-- A job's batch of records. Within one, a kv on a cluster is updated by its first read, and then
+-- only if this process has written to its topic. It applies to the coroutine that runs the job, so
+-- the rest of the program still reads current values.
+local core = require "sediment.core"
+
+-- A script may be waiting for a key that another process will write.
+local LONGEST_MS = 1000
+local WEAK_KEYS, MAIN = { __mode = "k" }, {}
+
+local running = setmetatable({}, WEAK_KEYS) -- the batch of each coroutine
+
+---@class sediment.table.kv.batch
+---@field updates table<table, { writes: integer, until_ms: number }> the last of each table
+local Batch = {}
+Batch.__index = Batch
+
+---@return sediment.table.kv.batch
+function Batch.new() return setmetatable({ updates = setmetatable({}, WEAK_KEYS) }, Batch) end
+
+--- The batch that the caller is part of.
+---@return sediment.table.kv.batch?
+function Batch.current() return running[coroutine.running() or MAIN] end
+
+local function leave(thread, outer, ok, ...)
+  running[thread] = outer
+  if not ok then error((...), 0) end
+  return ...
+end
+
+--- Calls `f(...)` as a part of this batch.
+---@param f function
+---@return ...
+function Batch:call(f, ...)
+  local thread = coroutine.running() or MAIN
+  local outer = running[thread]
+  running[thread] = self
+  return leave(thread, outer, pcall(f, ...))
+end
+
+--- Begins the next batch.
+function Batch:renew()
+  for state in pairs(self.updates) do self.updates[state] = nil end
+end
+
+--- Calls `update(state)` unless the batch can do without, and returns as that.
+---@param state table
+---@param update fun(state: table): true?, string?, string?
+---@return true?, string?, string?
+function Batch:update(state, update)
+  local last, writes = self.updates[state], state.log.own_writes(state.name)
+  if last and last.writes == writes and core.monotonic_ms() < last.until_ms then return true end
+  local done, message, code = update(state)
+  if not done then return nil, message, code end
+  self.updates[state] = { writes = writes, until_ms = core.monotonic_ms() + LONGEST_MS }
+  return true
+end
+
+return Batch

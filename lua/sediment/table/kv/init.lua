@@ -1,0 +1,114 @@
+-- store:kv, which is store:table with the defaults of a key-value store.
+local Scheduler = require "sediment.scheduler"
+local check = require "sediment.base.check"
+local deferred = require "sediment.topic.deferred"
+local deferred_table = require "sediment.table.kv.deferred"
+local dict_values = require "sediment.table.kv.dict_values"
+local retention = require "sediment.table.rules.retention"
+local table_options = require "sediment.table.options"
+local usage = require "sediment.base.usage"
+local warnings = require "sediment.table.rules.warnings"
+
+local kv = {}
+
+--- Keys stay, and the log stays small. A dict's topic has the same configs. The cleaner
+--- recognizes such a topic by them (sdm_config_is_kv), and keeps the tombstones that are unread.
+kv.TOPIC_CONFIG = {
+  cleanup_policy = "compact", segment_bytes = "64MiB", max_message_bytes = "16MiB",
+  max_compaction_lag_ms = "1h", delete_retention_ms = "1h", flush_ms = "1s",
+}
+
+local OPTIONS = {
+  format = true, decode = true, on_change = true, follow = true, ordered = true, offline = true,
+  key_format = true, shared = true, coalesce = true,
+}
+
+local function problem_of(given)
+  for name in pairs(given) do
+    if not OPTIONS[name] then
+      return table_options.has(name) and name .. ": use store:table for this option"
+        or check.unknown_option(name, OPTIONS)
+    end
+  end
+  if given.shared ~= nil and given.shared ~= true then return "shared: it is always shared" end
+  return given.offline and not given.follow and "offline requires the follow option"
+end
+
+-- A usage error must come before the topic is created.
+local function take(name, given, scheduler)
+  if type(name) ~= "string" then
+    usage.reject("kv", 1, "name: string expected, got " .. type(name))
+  elseif given ~= nil and type(given) ~= "table" then
+    usage.reject("kv", 2, "table of options expected, got " .. type(given))
+  end
+  local options = setmetatable(check.copy_with(given or {}, "shared", true), table_options.FRESH)
+  options.cache_bytes = 0
+  if options.ordered == nil then options.ordered = true end
+  local problem = problem_of(given or {}) or table_options.problem(options, scheduler)
+  if problem then usage.reject("kv", 2, problem) end
+  return options
+end
+
+local function create_topic(store, name, create)
+  local ok, topic, message, code = pcall(create, store, name, kv.TOPIC_CONFIG)
+  if not ok then -- The store's default for min.compaction.lag.ms may exceed the maximum.
+    local config = check.copy_with(kv.TOPIC_CONFIG, "max_compaction_lag_ms")
+    topic, message, code = usage.relay("kv", pcall(create, store, name, config))
+  end
+  if code == "readonly" then return nil, "there is no topic '" .. name .. "'", "unknown_topic" end
+  return topic, message, code
+end
+
+-- A new topic is checked too, because it inherits the store's default policy script.
+local function prepare_topic(store, name, create)
+  local topic, message, code = usage.relay("kv", pcall(store.topic, store, name))
+  if code == "unknown_topic" then topic, message, code = create_topic(store, name, create) end
+  if not topic then return nil, message, code end
+  return retention.require_none(store, name, topic)
+end
+
+local function open(store, name, options, create)
+  local state, message, code, done
+  if options.offline then -- It must open while the brokers cannot be asked.
+    state, message, code = store:table(name, options)
+    if not state and code ~= "unknown_topic" then return nil, message, code end
+    if state and state.offline and state.offline.is_away then return state end
+  end
+  done, message, code = prepare_topic(store, name, create)
+  if state and not done then state:close() end
+  if not done then return nil, message, code end
+  if state then return state end
+  return store:table(name, options)
+end
+
+---@param store table of either backend
+---@param name string
+---@param given? sediment.kv_options
+---@param scheduler? sediment.scheduler
+---@param create? function replaces store:topic for a missing topic
+---@return sediment.table?, string?, string?
+function kv.open(store, name, given, scheduler, create)
+  local options = take(name, given, scheduler or Scheduler.blocking)
+  local state, message, code = open(store, name, options, create or store.topic)
+  if not state then return nil, message, code end
+  if not options.format and dict_values.are_in(state) then
+    warnings.log(state --[[@as table]], dict_values.ADVICE)
+  end
+  return state
+end
+
+--- For a store under a scheduler, whose host may not have forked yet.
+---@param handle table
+---@param name string
+---@param given? sediment.kv_options
+---@return table?
+function kv.defer(handle, name, given)
+  if not handle.scheduler:before_fork "kv" then return nil end
+  take(name, given, handle.scheduler)
+  given = check.copy_with(given or {}, "shared")
+  deferred.add(handle, { store = handle, name = name, if_missing = kv.TOPIC_CONFIG })
+  local function open_later() return handle:kv(name, given) end
+  return deferred_table.new(name, handle.scheduler, open_later, given)
+end
+
+return kv

@@ -1,0 +1,125 @@
+-- The *places* of a key in an index: the index keys under which a lookup finds it.
+--
+-- Every index key is a place. An array adds its items, and an integer from 2^53 on adds its digits:
+-- the original ones, if Lua has rounded a JSON integer.
+local core = require "sediment.core"
+local marks = require "sediment.serde.json.marks"
+local rounding = require "sediment.table.values.rounding"
+
+local index_keys = {}
+
+local Several = {} -- the metatable of a set of places
+local EXACT, NONE = 2 ^ 53, {}
+local ROUNDED = "index '%s' was given a number that may be a rounded integer, so it can confuse "
+  .. "nearby ids; use the id's digits as a string"
+local IDENTITY = "index '%s' was searched for a table, which is compared by identity; to index "
+  .. "several fields together, join them into a string"
+local TYPES = "index '%s' was searched for a %s, and also has that key as a %s, which is another "
+  .. "index key; convert both with tostring"
+local NIL = "index '%s' was searched without an index key, which finds nothing"
+
+local function is_large(key) return type(key) == "number" and (key >= EXACT or key <= -EXACT) end
+
+--- Collects the digits of a value's rounded integers; false if several have one number.
+---@param t table
+---@param found table<number, string|false>
+---@param seen table<table, true>
+---@return table<number, string|false> found
+local function find_ids(t, found, seen)
+  seen[t] = true
+  for _, spelling in next, marks.spellings[t] or NONE do
+    local number, text = spelling.value, spelling.text
+    if is_large(number) and text:find "^%-?%d+$" then
+      found[number] = (found[number] == nil or found[number] == text) and text
+    end
+  end
+  for _, item in next, t do
+    if type(item) == "table" and not seen[item] then find_ids(item, found, seen) end
+  end
+  return found
+end
+
+-- Returns the ids of the value, once they were needed.
+local function add(places, index, key, value, ids)
+  places[key] = true
+  if not is_large(key) then return ids end
+  if not rounding.is_coarse(key) then
+    places[("%d"):format(key)] = true
+    return ids
+  end
+  ids = ids or type(value) == "table" and find_ids(value, {}, {}) or NONE
+  if ids[key] then
+    places[ids[key]] = true
+  elseif ids[key] == false or rounding.may_be_id(key) then
+    index.warn(ROUNDED:format(index.name))
+  end
+  return ids
+end
+
+--- The place, or the set of places, of what an index function has returned for `value`.
+---@param index sediment.table.memory.index
+---@param key any
+---@param value any
+---@return any
+function index_keys.stored(index, key, value)
+  if key == nil then return nil end -- So is LuaJIT's null pointer.
+  if key ~= key then error("index '" .. index.name .. "': index key must not be NaN", 0) end
+  if type(key) ~= "table" and not is_large(key) then return key end
+  local places = setmetatable({}, Several)
+  local ids = add(places, index, key, value)
+  for i, item in next, type(key) == "table" and key or NONE do -- An array may have holes.
+    local is_item = type(i) == "number" and item ~= nil and item == item
+    if is_item then ids = add(places, index, item, value, ids) end
+  end
+  return places
+end
+
+local function is_several(places) return getmetatable(places) == Several end
+
+---@param places any from `stored`
+---@param place any
+---@return boolean
+function index_keys.has(places, place)
+  if is_several(places) then return places[place] == true end
+  return place ~= nil and places == place
+end
+
+local function only(place, previous)
+  if previous == nil then return place end
+end
+
+--- Iterates over a result of `stored`.
+---@param places any
+---@return function, any
+function index_keys.each(places) return is_several(places) and next or only, places end
+
+-- The number of a text, or the text of a number.
+local function twin_of(key)
+  local number = type(key) == "string" and tonumber(key) or key
+  if type(number) ~= "number" or number ~= number or is_large(number) then return nil end
+  local text = core.number_text(number)
+  return key == text and number or key == number and text or nil
+end
+
+local function is_used(place, index, other)
+  return index.groups[place] or other and other.groups[place]
+end
+
+--- Warns if `lookup` or `count` may not find what the program means by this index key.
+---@param index sediment.table.memory.index
+---@param other? sediment.table.memory.index the same index of a job's uncommitted values
+---@param key any
+function index_keys.check(index, other, key)
+  local twin = twin_of(key)
+  if key == nil then
+    index.warn(NIL:format(index.name))
+  elseif is_large(key) and rounding.may_be_id(key) then
+    index.warn(ROUNDED:format(index.name))
+  elseif type(key) == "table" and rawget(key, 1) ~= nil and not is_used(key, index, other) then
+    index.warn(IDENTITY:format(index.name))
+  elseif twin and is_used(twin, index, other) then
+    index.warn(TYPES:format(index.name, type(key), type(twin)))
+  end
+end
+
+return index_keys

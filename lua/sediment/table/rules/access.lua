@@ -1,0 +1,230 @@
+-- How a key is read, and how a write is checked and encoded: the same on a table, in a transaction
+-- and in a job. A table provides:
+--
+--   find(self, key, is_private, instant)   returns value, offset, timestamp, partition and deadline
+--   get_private(self, key, instant)        returns just the value, which is faster
+--   holds(self, key)                       returns whether `count` includes it, its deadline, and
+--                                          its bytes if they are at hand
+--   before_write(self, key)                returns a message and code if it cannot be written now
+--   is_inside(self)                        returns whether the caller runs within an update
+local check = require "sediment.base.check"
+local codec = require "sediment.table.values.codec"
+local compiled = require "sediment.topic.compiled"
+local core = require "sediment.core"
+local deadlines = require "sediment.table.rules.deadlines"
+local retention = require "sediment.table.rules.retention"
+local rounding = require "sediment.table.values.rounding"
+local usage = require "sediment.base.usage"
+local warnings = require "sediment.table.rules.warnings"
+
+local access = { UNCOMMITTED = -1 } -- the offset and partition of a buffered record
+
+--- A write that a transaction or a job has buffered.
+---@class sediment.table.own
+---@field text? string nil for a deletion
+---@field deadline? integer
+---@field headers? table
+
+--- How the arguments of a write differ between a table, a transaction and a job.
+---@class sediment.table.signature
+---@field shift integer the number of arguments before the key
+---@field least_offset integer that a condition can name
+---@field options table<string, table> by method
+
+local HUGE, type = math.huge, type
+
+local OPTIONS = {
+  put = "headers if_offset if_partition keep_ttl partition sync timestamp ttl",
+  add = "headers partition sync timestamp ttl",
+  delete = "headers if_offset if_partition partition sync timestamp",
+  incr = "init sync ttl",
+  expire = "if_offset if_partition sync",
+}
+local TYPES = { init = "number", keep_ttl = "boolean", sync = "boolean" }
+
+---@return sediment.table.signature
+local function new_signature(shift, least_offset, without)
+  local options = {}
+  for method, names in pairs(OPTIONS) do
+    options[method] = {}
+    for name in names:gmatch "%S+" do
+      if not without[name] then options[method][name] = TYPES[name] or true end
+    end
+  end
+  return { shift = shift, least_offset = least_offset, options = options }
+end
+
+access.TABLE = new_signature(0, 0, {})
+access.TRANSACTION = new_signature(1, 0, { partition = true, sync = true })
+access.JOB = new_signature(0, access.UNCOMMITTED, {})
+access.JOB_TRANSACTION = new_signature(1, access.UNCOMMITTED, { partition = true, sync = true })
+
+-- ---- reading ----
+
+--- Whether a write of the key can change the table.
+---@param state table
+---@param key string
+---@return boolean
+function access.covers(state, key)
+  local prefix = state.prefix
+  return not (state.time or state.is_readonly or prefix and key:sub(1, #prefix) ~= prefix)
+end
+
+--- The caller may edit the value and then fail, so nobody else has it.
+---@param state table
+---@param key string
+---@param instant? sediment.table.instant
+---@return any value
+function access.private_value(state, key, instant)
+  return (state.get_private(state, key, instant))
+end
+
+--- The value of a buffered write. Its deadline does not limit the instant, since no other writer
+--- can have seen the key expire.
+---@param state table
+---@param key string
+---@param text? string
+---@param deadline? integer
+---@param instant? sediment.table.instant
+---@return any
+function access.own_value(state, key, text, deadline, instant)
+  if not text or deadline and deadline <= deadlines.now(state, instant) then return nil end
+  if not state.decode then return text end
+  return (state.decode(text, key, access.UNCOMMITTED, access.UNCOMMITTED))
+end
+
+-- ---- writing ----
+
+-- A call of the C module ends a trace of LuaJIT, so the usual forms avoid it.
+local DURATIONS_MAX, USUAL_MS_MAX = 64, 2 ^ 48
+local durations, duration_count = {}, 0
+local floor = math.floor
+
+---@param method string
+---@param argument? integer
+---@param ttl any
+---@return integer? ms
+function access.ttl_ms(method, argument, ttl)
+  if type(ttl) == "number" and ttl >= 1 and ttl < USUAL_MS_MAX and ttl % 1 == 0 then
+    return floor(ttl)
+  elseif ttl == nil or durations[ttl] then
+    return durations[ttl]
+  end
+  local ms, problem = core.ttl_ms(ttl)
+  if problem then usage.reject(method, argument, "ttl: " .. problem) end
+  if type(ttl) ~= "string" then return ms end
+  if duration_count == DURATIONS_MAX then durations, duration_count = {}, 0 end
+  durations[ttl], duration_count = ms, duration_count + 1
+  return ms
+end
+
+--- Checks and returns `if_offset` and `if_partition`.
+---@param signature sediment.table.signature
+---@param method string
+---@param options table
+---@return integer|false|nil, integer?
+function access.condition(signature, method, options)
+  local offset, p = check.position(options.if_offset), check.position(options.if_partition)
+  if offset == nil and p == nil then return nil end
+  if offset ~= false and not (check.whole(offset) and offset >= signature.least_offset) then
+    usage.reject(method, nil, "if_offset: an offset or false expected, got " .. check.shown(offset))
+  elseif p ~= nil and not (check.whole(p) and p >= signature.least_offset) then
+    usage.reject(method, nil, "if_partition: a partition expected, got " .. check.shown(p))
+  end
+  return offset, p
+end
+
+local function encode(signature, state, method, value)
+  local ok, text = false, "string or finite number expected, got nil; use delete to remove a key"
+  if value ~= nil and state.format then
+    ok, text = pcall(codec.encode, state.format, value)
+  elseif value ~= nil then
+    ok, text = pcall(state.encode, value)
+  end
+  if not ok then usage.reject(method, signature.shift + 2, "value: " .. check.bare(text)) end
+  return text
+end
+
+local ROUNDED = "a float between 2^53 and 2^64 may be a rounded id; pass its digits as a string"
+
+local function check_number(signature, state, method, number)
+  if not rounding.may_be_id(number) then return end
+  if state.kv then usage.reject(method, signature.shift + 2, "value: " .. ROUNDED) end
+  warnings.log(state, ROUNDED)
+end
+
+-- Returns the ttl if that is the only option. A loop or a call of C would split LuaJIT's trace,
+-- while an interpreter is faster with one such call than with four.
+local only_ttl = not compiled.ffi and core.only_ttl or function(options)
+  return type(options) == "table" and next(options) == "ttl" and next(options, "ttl") == nil
+    and getmetatable(options) == nil and options.ttl
+end
+
+local function with_ttl(state, text, options, ttl, ms)
+  ms = ms or durations[ttl] or access.ttl_ms("put", nil, ttl)
+  if (ms or HUGE) > state.longest_ttl then state.longest_ttl, state.unchecked = ms or HUGE, -1 end
+  if state.unchecked < 0 then retention.check_write(state, options) end
+  return true, text, options, nil, ms
+end
+
+local function separate(signature, state, method, text, options)
+  local argument = signature.shift > 0 and (method == "delete" and 3 or 4) or nil
+  usage.check_options(method, argument, options, signature.options[method])
+  local ttl = access.ttl_ms(method, nil, options.ttl) or HUGE
+  local offset, p = access.condition(signature, method, options)
+  local keeps_ttl = options.keep_ttl
+  if text and ttl > state.longest_ttl and not (keeps_ttl or options.headers) then
+    state.longest_ttl, state.unchecked = ttl, -1
+  end
+  if offset ~= nil or keeps_ttl ~= nil then
+    options = check.copy_with(options, "keep_ttl")
+    options.if_offset, options.if_partition = nil, nil
+  end
+  options = next(options) and options
+  if method == "add" then offset = false end
+  if offset == nil and not keeps_ttl then
+    if text and state.unchecked < 0 then retention.check_write(state, options) end
+    return true, text, options
+  end
+  return true, text, options, {
+    method = method, text = text, options = options, if_offset = offset, if_partition = p,
+    keeps_ttl = keeps_ttl,
+  }
+end
+
+--- Checks and encodes a put, add or delete. Returns true, the bytes, the options of the append, and
+--- a change if the write depends on the key's present entry; or nil, message, code. For a string
+--- whose only option is a ttl, its milliseconds follow.
+---@param signature sediment.table.signature
+---@param state table
+---@param method "put"|"add"|"delete"
+---@param key string
+---@param value any
+---@param options any
+---@return true?, any, any, sediment.table.rules.change?, integer?
+function access.prepare(signature, state, method, key, value, options)
+  local message, code = state.before_write(state, key)
+  if message and (value ~= nil or method == "delete") then return nil, message, code end
+  if (state.encode or state.format or value == nil) and method ~= "delete" then
+    value = encode(signature, state, method, value)
+  end
+  local kind = type(value)
+  if kind == "number" and not (state.encode or state.format) then
+    check_number(signature, state, method, value)
+  end
+  state.unchecked = state.unchecked - 1
+  if options ~= nil or method == "add" then
+    if method == "put" and kind == "string" then
+      local ttl, ms = only_ttl(options)
+      if ttl then return with_ttl(state, value, options, ttl, ms) end
+    end
+    return separate(signature, state, method, value, options == nil and {} or options)
+  end
+  if value and (state.unchecked < 0 or state.longest_ttl < HUGE) then
+    state.longest_ttl = HUGE
+    retention.check_write(state)
+  end
+  return true, value
+end
+
+return access

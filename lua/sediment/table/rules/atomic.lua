@@ -1,0 +1,141 @@
+-- incr and expire. They log the result, because compaction would drop an increment. Each takes the
+-- `modify` function of a table, a transaction or a job, and that function's first argument.
+local access = require "sediment.table.rules.access"
+local check = require "sediment.base.check"
+local core = require "sediment.core"
+local errors = require "sediment.base.errors"
+local shown_key = require "sediment.table.values.shown_key"
+local usage = require "sediment.base.usage"
+local write = require "sediment.table.write"
+
+local atomic = {}
+
+local EXACT = 2 ^ 53
+local SYNC = { sync = true }
+local number_type, to_integer = rawget(math, "type"), rawget(math, "tointeger")
+
+local function apply(modify, writer, state, key, change)
+  local message, code = state.before_write(state, key)
+  if message then return nil, message, code end
+  return modify(writer, state, key, change)
+end
+
+--- Any other read-modify-write on a table. Returns as put, or false if it wrote nothing.
+---@param state table
+---@param key string
+---@param decide sediment.table.decide
+---@return any, any, string?
+function atomic.modify(state, key, decide)
+  return apply(write.modify, nil, state, key, { method = "modify", decide = decide })
+end
+
+local function missing(key) return nil, "there is no key " .. shown_key(key), "not_found" end
+
+-- ---- incr ----
+
+local function check_number(argument, name, n)
+  if type(n) ~= "number" or n ~= n or math.abs(n) == math.huge then
+    usage.reject("incr", argument, name .. ": finite number expected, got " .. check.shown(n))
+  end
+end
+
+---@param signature sediment.table.signature
+---@param step any
+---@param options any
+---@return number step, number? init, integer? ttl_ms, boolean? sync
+function atomic.incr_arguments(signature, step, options)
+  if step == nil then step = 1 else check_number(signature.shift + 2, "step", step) end
+  if options == nil then return step end
+  local argument = signature.shift + 3
+  usage.check_options("incr", argument, options, signature.options.incr)
+  local ms = options.ttl ~= nil and access.ttl_ms("incr", argument, options.ttl) or nil
+  if options.init then check_number(argument, "init", options.init) end
+  return step, options.init, ms, options.sync
+end
+
+-- Stricter than tonumber, which also accepts hexadecimal, and on LuaJIT "nan".
+local function parse(text)
+  return text:find "^%-?%d+%.?%d*[eE]?[-+]?%d*$" and tonumber(text) or nil
+end
+
+-- Returns nil if this Lua would round or wrap an integer.
+local function sum_of(a, b)
+  if to_integer and math.abs(b) < EXACT then b = to_integer(b) or b end
+  local sum = a + b
+  local is_integer = number_type and number_type(sum) == "integer"
+  if is_integer then return (sum < a) == (b < 0) and sum or nil end
+  if math.max(math.abs(a), math.abs(b), math.abs(sum)) >= EXACT then return nil end
+  return to_integer and to_integer(sum) or sum
+end
+
+atomic.sum = sum_of
+
+---@param modify sediment.table.modify
+---@param writer any
+---@param state table
+---@param key string
+---@param step number this and the rest are from incr_arguments
+---@param init? number
+---@param ms? integer
+---@param sync? boolean
+---@return number?, string?, string?
+function atomic.incr(modify, writer, state, key, step, init, ms, sync)
+  local old, sum
+  local format = state.format
+  if format and not format.is_number then
+    usage.raise(("incr: the values of the format %s are not numbers"):format(format.name))
+  end
+  local function decide(text, deadline, now)
+    old = init
+    if text and format then text = errors.catch(format.text, text) or "" end
+    if text then old = parse(text) or false else deadline = ms and now + ms end
+    sum = old and sum_of(old, step)
+    if format then return sum and format.encode(sum) or nil, deadline end
+    return sum and (core.key(sum) or sum) or nil, deadline
+  end
+  local change = { method = "incr", decide = decide, options = sync and SYNC or nil }
+  local offset, message, code = apply(modify, writer, state, key, change)
+  if offset then return sum end
+  if offset == nil then return nil, message, code end
+  if old == nil then return missing(key) end
+  if not old then
+    return nil, "the value of key " .. shown_key(key)
+      .. " is not a number, or has a space or newline around it", "invalid_record"
+  end
+  local problem = format and sum and " does not fit the format " .. format.name
+    or " is too large to be exact"
+  return nil, "the sum for key " .. shown_key(key) .. problem, "too_large"
+end
+
+-- ---- expire ----
+
+--- Checks the arguments of expire.
+---@param signature sediment.table.signature
+---@param ttl any
+---@param options any
+---@return sediment.table.rules.change
+function atomic.expiry(signature, ttl, options)
+  local ms = access.ttl_ms("expire", signature.shift + 2, ttl == nil and "" or ttl)
+  local change = { method = "expire", keeps_headers = true }
+  function change.decide(text, _, now) return text, ms and now + ms end
+  if options == nil then return change end
+  usage.check_options("expire", signature.shift + 3, options, signature.options.expire)
+  change.if_offset, change.if_partition = access.condition(signature, "expire", options)
+  change.options = options.sync and SYNC or nil
+  return change
+end
+
+---@param modify sediment.table.modify
+---@param writer any
+---@param state table
+---@param key string
+---@param change sediment.table.rules.change from `expiry`
+---@return true?, string?, string?
+function atomic.expire(modify, writer, state, key, change)
+  local offset, message, code = apply(modify, writer, state, key, change)
+  if offset == false then return missing(key) end
+  if not offset then return nil, message, code end
+  return true
+end
+
+return atomic

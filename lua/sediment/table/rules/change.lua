@@ -1,0 +1,150 @@
+-- Writes that depend on a key's present entry: add, incr, expire, if_offset and keep_ttl.
+--
+-- `resolve` decides what to write. A table, a transaction and a job each have a `modify` function
+-- around it, which ensures that the key is unchanged when the record is appended.
+--
+-- A table provides `stored(self, key, instant)`, which returns the bytes, offset, partition and
+-- deadline of a live key, nil for another, or false if the table must be updated first.
+local access = require "sediment.table.rules.access"
+local check = require "sediment.base.check"
+local deadlines = require "sediment.table.rules.deadlines"
+local lookahead = require "sediment.table.memory.lookahead"
+local offsets = require "sediment.table.rules.returned_offsets"
+local renewal = require "sediment.metadata.renewal"
+local retention = require "sediment.table.rules.retention"
+local shown_key = require "sediment.table.values.shown_key"
+local source_header = require "sediment.metadata.source_header"
+local transient = require "sediment.base.transient"
+
+local changes = { TRIES = 10000 } -- Each failed try means that another writer has succeeded.
+
+--- It gets the bytes of a live key or nil, its deadline and the time. It returns the new bytes,
+--- false to delete or nil to write nothing, and the new deadline. It may be called again.
+---@alias sediment.table.decide fun(text: string?, deadline: integer?, now: integer): any, integer?
+
+---@class sediment.table.rules.change
+---@field method string
+---@field decide? sediment.table.decide
+---@field text? string|number what to write, without `decide`
+---@field options? table of the append
+---@field if_offset? integer|false
+---@field if_partition? integer
+---@field keeps_ttl? boolean
+---@field keeps_headers? boolean
+
+--- Returns as put, or false if it wrote nothing.
+---@alias sediment.table.modify fun(writer: any, state: table, key: string, change: table): ...
+
+---@param change sediment.table.rules.change
+---@return nil, string, string
+function changes.unsupported(change)
+  local name = change.method
+  if name == "put" or name == "delete" then
+    name = change.keeps_ttl and "keep_ttl" or "if_offset"
+  end
+  return nil, name .. ": a Kafka cluster has no conditional append", "unsupported"
+end
+
+---@param change sediment.table.rules.change
+---@param key string
+---@return nil, string, string
+function changes.starved(change, key)
+  local message = "key " .. shown_key(key) .. " keeps being changed by other writers"
+  if change.if_offset ~= nil then return nil, message, "conflict" end
+  return transient.fail(message, "busy")
+end
+
+local function describe(offset)
+  if offset == access.UNCOMMITTED then return "already written and not yet committed" end
+  return offset and ("at offset %.0f"):format(offset) or "absent"
+end
+
+-- Returns why the key is not as expected, or nil.
+local function conflict(change, state, key, offset, p)
+  local expected, partition = change.if_offset, change.if_partition
+  if (offset or false) ~= expected then
+    if change.method == "add" then return "exists" end
+    return ("is %s, not %s"):format(describe(offset), describe(expected))
+  elseif not offset or offset == access.UNCOMMITTED then
+    return nil
+  elseif p ~= (partition or p) then
+    return ("is in partition %d, not %.0f"):format(p, partition)
+  elseif offsets.is_ambiguous(state, key, offset, p, partition ~= nil) then
+    return "may have had this offset in another partition or a deleted topic; read its entry again"
+  end
+end
+
+-- Returns as `stored`. Only `decide` needs the bytes, which may have to come from the log.
+local function read(change, state, key, own, instant)
+  if own then
+    if access.own_value(state, key, own.text, own.deadline, instant) == nil then return nil end
+    return own.text, access.UNCOMMITTED, access.UNCOMMITTED, own.deadline
+  end
+  if change.decide then return state.stored(state, key, instant) end
+  local _, offset, _, p, deadline = state.find(state, key, false, instant)
+  return offset and true, offset, p, deadline
+end
+
+-- Returns as lookahead.fetch. Only the log has a record's other headers.
+local function with_headers(state, key, own, text, offset, p)
+  if own then return text, own.headers end
+  if state.map and state.map:lacks_headers(key, offset, p) then return text end
+  return lookahead.fetch(state, key, p, offset)
+end
+
+-- The headers of the record with which `expire` repeats a value.
+local function renewed(state, own, headers, value, deadline)
+  headers = source_header.without(headers) -- The new record is not the mirrored source's.
+  if own and own.size then return headers end -- A job's coalescing makes the two records one.
+  -- Programs of release 0.3.0 get back just their own headers when they remove a deadline.
+  return renewal.set(headers, (deadline or state.kv) and value)
+end
+
+local function resolve(change, state, key, own, instant)
+  local text, offset, p, deadline = read(change, state, key, own, instant)
+  if text == false then return "again" end
+  local problem = change.if_offset ~= nil and conflict(change, state, key, offset, p)
+  if problem then return nil, "key " .. shown_key(key) .. " " .. problem, "conflict" end
+  local options = change.options
+  if not change.decide then
+    if text and change.keeps_ttl then options = deadlines.fix(options, deadline) end
+    return true, change.text, options, offset, p, deadline
+  end
+  local is_renewal, headers = text and change.keeps_headers, nil
+  if is_renewal then
+    local code
+    text, headers, code = with_headers(state, key, own, text, offset, p)
+    if not text then return text == false and "again" or nil, headers, code end
+  end
+  local value, new_deadline = change.decide(text, deadline, state.log.now(state.store))
+  if value == nil then return false end
+  headers = is_renewal and value and renewed(state, own, headers, value, new_deadline)
+  if headers then options = check.copy_with(options or {}, "headers", headers) end
+  return true, value or nil, deadlines.fix(options, value and new_deadline), offset, p, deadline
+end
+
+--- Returns true, the bytes and options to append, and the offset, partition and deadline of the
+--- live entry that they depend on; false if there is nothing to write; or nil, message, code.
+---@param change sediment.table.rules.change
+---@param state table
+---@param key string
+---@param own? sediment.table.own the writer's buffered write of the key
+---@param instant? sediment.table.instant
+---@return boolean?, any, any, integer?, integer?, integer?
+function changes.resolve(change, state, key, own, instant)
+  for _ = 1, changes.TRIES do
+    local result, text, options, offset, p, deadline = resolve(change, state, key, own, instant)
+    if result ~= "again" then
+      state.unchecked = state.unchecked - 1
+      if result and text and state.unchecked < 0 then
+        retention.check_write(state, options --[[@as table?]])
+      end
+      return result --[[@as boolean?]], text, options, offset, p, deadline
+    end
+    local updated, message, code = state.read_on(state)
+    if not updated then return nil, message, code end
+  end
+  return changes.starved(change, key)
+end
+
+return changes

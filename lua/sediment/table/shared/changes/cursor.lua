@@ -1,0 +1,422 @@
+-- Lists the changes of a shared table, whichever process applied them, in constant memory.
+--
+-- A cursor has reported everything up to one moment, its base. A round takes it to a later one, the
+-- goal, in the first of three ways that is possible:
+--
+--   1. Within one file, it reads the heap, which lists the changes of the winning values.
+--   2. Across files, or through an overlay, it reads the log between the two moments.
+--   3. If the log may have lost a deletion, it compares the base's file with the table.
+--
+-- The third works because each key that was last reported with a value is live in the base's file,
+-- has changed there since the base, or is in `unfiled`.
+--
+-- A phase is a function that does a bounded step, and returns as Cursor:next does. Only `fetch`
+-- yields, and it changes nothing before its last yield.
+local Deadlines = require "sediment.table.shared.changes.deadlines"
+local Moment = require "sediment.table.shared.changes.snapshot"
+local backend = require "sediment.table.backend"
+local expiry = require "sediment.table.rules.expiry"
+local fetch = require "sediment.table.shared.changes.fetch"
+local reclaimed = require "sediment.table.shared.changes.reclaimed"
+
+---@class sediment.table.cursor
+---@field base sediment.table.moment
+---@field goal any a moment during a round, otherwise false
+---@field [string] any
+local Cursor = {}
+Cursor.__index = Cursor
+
+-- Beyond this many, the values of keys that are already deleted again are not reported.
+local UNFILED_MAX = 10000
+
+local NONE = {}
+local aim, begin
+
+local function has_prefix(self, key) return key:sub(1, #self.prefix) == self.prefix end
+
+local function forget(self, key)
+  if self.unfiled[key] then self.unfiled[key], self.unfiled_count = nil, self.unfiled_count - 1 end
+end
+
+local function track(self, key, value, offset, p)
+  forget(self, key)
+  if value and not self.goal:covers(key, p, offset) then
+    self.unfiled[key], self.unfiled_count = { p, offset }, self.unfiled_count + 1
+  end
+end
+
+-- Call once for each change, even if its value is skipped. Cursor:next reports `expired` first.
+local function note_change(self, key, value, offset, p, timestamp, deadline)
+  local last = self.deadlines:replace(self, key, value and deadline or nil, offset, p)
+  if value and expiry.precedes(self.state, last, timestamp, deadline) then self.expired = key end
+end
+
+local function report(self, key, value, offset, p)
+  track(self, key, value, offset, p)
+  return true, key, value, offset, p
+end
+
+-- A comparison can report a deletion that came after its goal. The next round therefore omits
+-- superseded values, which would seem to bring that key back.
+local function is_superseded(self, key, value, offset, p)
+  if not (value and self.follows_comparison) then return false end
+  local current, its_offset, holder = self.goal:entry(key)
+  local is_stale = current ~= false and (its_offset ~= offset or holder ~= p)
+  self.has_strayed = self.has_strayed or is_stale
+  return is_stale
+end
+
+local function enter(self, phase, at)
+  self.phase, self.at = phase, at or 0
+  return true
+end
+
+local function keys_of(self, set)
+  local keys = {}
+  for key in pairs(set) do
+    if has_prefix(self, key) then keys[#keys + 1] = key end
+  end
+  return keys
+end
+
+local function private_keys(self)
+  return keys_of(self, self.goal.overlay and self.goal.overlay.records or NONE)
+end
+
+local function close_older(self)
+  while self.older[1] do table.remove(self.older):close() end
+end
+
+---@param self sediment.table.cursor
+local function arrive(self, by_heap)
+  local base, goal = self.base, self.goal
+  local has_file_changed = goal.heap_end ~= base.heap_end or goal.build ~= base.build
+  self.deadlines:arrive(goal, has_file_changed)
+  if has_file_changed then
+    for key, version in pairs(self.unfiled) do
+      if goal:covers(key, version[1], version[2]) then forget(self, key) end
+    end
+    if self.unfiled_count == 0 and base.overlay then self.unfiled = {} end
+  end
+  base:close()
+  close_older(self)
+  self.base, self.goal, self.batch, self.keys, self.listed = goal, false, NONE, NONE, NONE
+  self.is_exact, self.has_strayed = not (goal.overlay or goal.is_abridged), false
+  self.is_ahead = goal.is_skewed and not by_heap
+  self.follows_comparison, self.has_compared = self.has_compared, false
+  return enter(self, false)
+end
+
+-- The goal's file may be all that has some of the reported keys.
+local function change_goal(self)
+  self.older[#self.older + 1], self.goal, self.has_strayed = self.goal, false, true
+  return enter(self, aim)
+end
+
+---@param self sediment.table.cursor
+local function resync(self)
+  self.base:close()
+  self.goal:close()
+  close_older(self)
+  self.base, self.goal, self.unfiled, self.unfiled_count = Moment.empty(), false, {}, 0
+  self.is_exact, self.has_strayed, self.deadlines = false, false, Deadlines.new(self.state)
+  enter(self, aim)
+  return "resync"
+end
+
+-- A cluster's table is rebuilt when its topic is recreated, and keeps its handle.
+local function is_same_topic(self, base)
+  local goal = self.goal
+  if base.topic ~= goal.topic then return false end
+  if self.state.log.knows_topic_ids then return true end
+  return base.build == goal.build and base.overlay == goal.overlay
+end
+
+-- Comparing ---------------------------------------------------------------------------------------
+
+local function was_reported(self, key, value, offset, p)
+  local base, version = self.base, self.unfiled[key]
+  if self.has_strayed or not is_same_topic(self, base) then return false end
+  if version then return version[1] == p and version[2] == offset and not version.is_unreported end
+  if not base.pin or (base.overlay and self.goal.partitions > 1) then return false end
+  local old, its_offset, its_partition, is_old = base.pin:find(key)
+  return is_old and old == value and its_offset == offset and its_partition == p
+end
+
+-- A record past the goal is left to the next round, so that no value follows a newer one.
+local function compare_value(self, key)
+  local value, offset, p, timestamp, deadline = self.goal:entry(key)
+  if not value then return value == nil end
+  if offset >= self.goal:partition(p) then
+    self.deadlines:carry(self.base, key)
+    return true
+  end
+  note_change(self, key, value, offset, p, timestamp, deadline)
+  local is_known = was_reported(self, key, value, offset, p)
+  track(self, key, value, offset, p)
+  return true, not is_known and key or nil, value, offset, p
+end
+
+local function compare_absence(self, key)
+  local value, offset, p = self.goal:entry(key)
+  self.has_compared = self.has_compared or value == nil
+  if value == nil then
+    note_change(self, key)
+    return report(self, key)
+  end
+  if value and not self.unfiled[key] then -- Its value may be left to the next round.
+    track(self, key, value, offset, p)
+    if self.unfiled[key] then self.unfiled[key].is_unreported = true end
+  end
+  return value ~= false
+end
+
+local function advance(self, at, ...)
+  self.at = at
+  return ...
+end
+
+local function listed_values(self)
+  local key = self.keys[self.at + 1]
+  if not key then return arrive(self) end
+  return advance(self, self.at + 1, compare_value(self, key))
+end
+
+local function filed_values(self)
+  local at, key
+  if self.goal.pin then at, key = self.goal.pin:next(self.at, self.prefix, true) end
+  if at == false then return false end
+  if not at then return enter(self, listed_values) end
+  if not key or self.listed[key] then return advance(self, at, true) end
+  return advance(self, at, compare_value(self, key))
+end
+
+local function list_values(self)
+  self.keys, self.listed = private_keys(self), {}
+  for _, key in ipairs(self.keys) do self.listed[key] = true end
+  return enter(self, filed_values)
+end
+
+local function unfiled_deletions(self)
+  local key = self.keys[self.at + 1]
+  if not key then return list_values(self) end
+  if not self.unfiled[key] then return advance(self, self.at + 1, true) end
+  return advance(self, self.at + 1, compare_absence(self, key))
+end
+
+-- Whether the base may have had the key. An overlay can show another version than the file.
+local function may_be_reported(base, value, offset, p, is_old, is_extended)
+  if not is_old or (is_extended and base.overlay) then return true end
+  return value ~= nil and (base.is_expiring or offset >= select(3, base:partition(p)))
+end
+
+local function is_unchanged(self, base)
+  local is_continuous, has_records = base:leads_to(self.goal)
+  return is_continuous and not has_records and is_same_topic(self, base)
+end
+
+local function filed_deletions(self)
+  local base = self.older[self.scanned] or self.base
+  local at, key, value, offset, p, is_old, is_extended
+  if base.pin then
+    at, key, value, offset, p, is_old, is_extended = base.pin:next(self.at, self.prefix, true)
+  end
+  if at == false and not is_unchanged(self, base) then return resync(self) end
+  if not at then
+    self.scanned = self.scanned + 1
+    if self.older[self.scanned] then return enter(self, filed_deletions) end
+    self.keys = keys_of(self, self.unfiled)
+    return enter(self, unfiled_deletions)
+  end
+  if key and may_be_reported(base, value, offset, p, is_old, is_extended) then
+    return advance(self, at, compare_absence(self, key))
+  end
+  return advance(self, at, true)
+end
+
+local function compare(self)
+  self.scanned, self.batch = 0, NONE
+  return enter(self, filed_deletions)
+end
+
+-- Reading the log ---------------------------------------------------------------------------------
+
+-- Where a key has records in several partitions, the winner's record reports it. Any other record
+-- matters only if it may have uncovered an older one.
+local function report_winner(self, key, text, offset, p, ...)
+  local value, its_offset, holder, timestamp, deadline = self.goal:entry(key)
+  if value == false then return false end
+  if not value then
+    note_change(self, key, nil, offset, p)
+    return report(self, key, nil, offset, p)
+  end
+  if holder == p and text then note_change(self, key, text, offset, p, ...) end
+  -- The winner may be dated before the deadline, so that only this tombstone shows the expiry.
+  if not text and expiry.precedes(self.state, self.deadlines:last(self.base, key), (...)) then
+    note_change(self, key, nil, offset, p)
+    self.expired = key
+  end
+  local is_own = holder == p and its_offset == offset
+  if not is_own and its_offset >= self.base:partition(holder) then return true end
+  if not is_own then note_change(self, key, value, its_offset, holder, timestamp, deadline) end
+  return report(self, key, value, its_offset, holder)
+end
+
+local function report_record(self, key, value, offset, p, ...)
+  if self.goal.partitions > 1 then
+    self.has_strayed = true
+    if self.goal:is_spread(key, p) then return report_winner(self, key, value, offset, p, ...) end
+  end
+  note_change(self, key, value, offset, p, ...)
+  if is_superseded(self, key, value, offset, p) then return true end
+  local is_full = value and self.unfiled_count >= UNFILED_MAX and not self.unfiled[key]
+  if is_full and self.goal:has_applied(p, offset) and not self.goal:covers(key, p, offset) then
+    return true
+  end
+  return report(self, key, value, offset, p)
+end
+
+local function read_log(self)
+  local batch, i, p = self.batch, self.at, self.partition
+  if batch[i + 1] then
+    local key, value, offset = batch[i + 1], batch[i + 2] or nil, batch[i + 3]
+    local timestamp, deadline = batch[i + 4], batch[i + 5] or nil
+    return advance(self, i + 5, report_record(self, key, value, offset, p, timestamp, deadline))
+  end
+  local from, to = batch.position or self.base:partition(p), self.goal:partition(p)
+  if batch.position and from >= to then
+    self.partition, self.batch = p + 1, NONE
+    return p + 1 < self.goal.partitions and enter(self, read_log) or arrive(self)
+  end
+  local goal = self.goal
+  local fetched = backend.unless_closed(self.state, fetch, self.base, p, from, to, self.prefix)
+  local is_overtaken = self.goal ~= goal or self.batch ~= batch or self.phase ~= read_log
+  if is_overtaken or self.partition ~= p then return true end
+  if not fetched then return compare(self) end
+  self.batch = fetched
+  return enter(self, read_log)
+end
+
+local function find_reclaimed(self)
+  local at, has_any = reclaimed.search(self)
+  if has_any then return compare(self) end
+  return enter(self, at and find_reclaimed or read_log, at)
+end
+
+function aim(self)
+  self.goal = Moment.of(self.state)
+  if not self.goal then return false end
+  local is_continuous = is_same_topic(self, self.base) and self.base:leads_to(self.goal)
+  local loses_file = self.base.pin and not self.goal.pin -- Its keys must move to `unfiled`.
+  if not is_continuous or loses_file or self.older[1] or self.base.is_skewed then
+    return compare(self)
+  end
+  self.partition, self.batch = 0, NONE
+  return enter(self, reclaimed.is_possible(self) and find_reclaimed or read_log)
+end
+
+-- Reading the heap --------------------------------------------------------------------------------
+
+local function is_in_view(self)
+  local state = self.state
+  if state.source ~= state.map then return false, false end
+  return self.base.pin:compare(state.map)
+end
+
+local function is_repeated(self, offset, p)
+  return self.is_ahead and offset < self.base:partition(p) and self.base:leads_to(self.goal)
+end
+
+---@param self sediment.table.cursor
+local function read_heap(self)
+  local at, key, value, offset, p, _, is_extended, timestamp, deadline, linked, is_in_span =
+    self.goal.pin:next(self.at, self.prefix)
+  if at then
+    self.at = at
+    if not key then return true end
+    local last = self.deadlines:replace_linked(key, deadline, linked, is_in_span)
+    if not is_extended and is_repeated(self, offset, p) then return true end
+    if value and expiry.precedes(self.state, last, timestamp, deadline) then self.expired = key end
+    if is_superseded(self, key, value, offset, p) then return true end
+    forget(self, key)
+    if not value and offset < select(3, self.goal:partition(p)) then return true, key end
+    return true, key, value, offset, p
+  end
+  if at == nil then
+    arrive(self, true)
+    return is_in_view(self) or enter(self, self.base.is_skewed and begin or aim)
+  end
+  self.goal:close()
+  self.goal, self.is_exact, self.has_strayed = false, false, true
+  return enter(self, aim)
+end
+
+function begin(self)
+  if not self.is_exact then return enter(self, aim) end
+  local is_current, is_same = is_in_view(self)
+  if is_current and is_same then return nil end
+  self.goal = self.base:again()
+  if self.goal then return enter(self, read_heap, self.base.heap_end) end
+  self.is_exact = false
+  return enter(self, aim)
+end
+
+--- Does one step. Returns true, with key, value, offset and partition if it has found a change; nil
+--- at the end of a round; false if the table must be updated first; or "resync" if the keys that
+--- were reported can no longer be known, in which case every live key follows.
+---@return boolean|"resync"|nil, string?, string?, integer?, integer?
+function Cursor:next()
+  local held = self.held
+  self.held = false
+  if held then return true, held[1], held[2], held[3], held[4] end
+  if not self.phase then
+    self.phase = begin
+    return nil
+  end
+  local overlay = self.goal and self.goal.overlay
+  if overlay and overlay ~= self.state.source then return change_goal(self) end
+  local status, key, value, offset, p = self.phase(self)
+  if status == false and self.goal then change_goal(self) end
+  local expired = self.expired
+  if not expired then return status, key, value, offset, p end
+  self.expired, self.held = false, { key, value, offset, p }
+  return true, expired
+end
+
+function Cursor:close()
+  if self.goal then self.goal:close() end
+  self.base:close()
+  close_older(self)
+  self.base, self.goal, self.phase = Moment.empty(), false, false
+  self.batch, self.unfiled, self.held, self.deadlines = NONE, {}, false, Deadlines.new(self.state)
+end
+
+--- Without `from_now`, the first round reports every live key.
+---@param state table
+---@param prefix string
+---@param from_now boolean
+---@return table
+function Cursor.new(state, prefix, from_now)
+  local self = setmetatable({
+    state = state, prefix = prefix, phase = begin, at = 0, batch = NONE, keys = NONE,
+    base = Moment.empty(), goal = from_now and Moment.of(state), older = {},
+    unfiled = {}, unfiled_count = 0, -- key -> the partition and offset of its reported value
+    deadlines = Deadlines.new(state), expired = false,
+    held = false, -- the change that follows a reported expiry
+    is_exact = false, -- the reported keys are those of the base's file
+    has_compared = false, follows_comparison = false, -- see is_superseded
+    is_ahead = false, -- it has reported up to the positions of a skewed base
+    has_strayed = false, -- a key may have been reported with another record than the base's
+  }, Cursor)
+  if not self.goal then return self end
+  for _, key in ipairs(private_keys(self)) do
+    local value, offset, p, _, deadline = self.goal:entry(key)
+    track(self, key, value, offset, p)
+    self.deadlines:replace(self, key, deadline, offset, p)
+  end
+  arrive(self)
+  self.phase = begin
+  return self
+end
+
+return Cursor

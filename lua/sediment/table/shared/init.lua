@@ -1,0 +1,406 @@
+-- State tables in a mapped file that all processes share (csrc/table).
+local Cursor = require "sediment.table.shared.changes.cursor"
+local backend = require "sediment.table.backend"
+local cache = require "sediment.table.shared.cache"
+local check = require "sediment.base.check"
+local class = require "sediment.table.class"
+local compiled = require "sediment.topic.compiled"
+local core = require "sediment.core"
+local deadlines = require "sediment.table.rules.deadlines"
+local errors = require "sediment.base.errors"
+local fields = require "sediment.table.fields"
+local freshness = require "sediment.table.kv.freshness"
+local iterator = require "sediment.table.shared.iterator"
+local kv_topic = require "sediment.table.kv.topic"
+local on_change = require "sediment.table.shared.changes.on_change"
+local overflow = require "sediment.table.shared.overlay.overflow"
+local peers = require "sediment.table.shared.peers"
+local retention = require "sediment.table.rules.retention"
+local scheduling = require "sediment.table.update.background"
+local steps = require "sediment.table.shared.steps"
+local update_readonly = require "sediment.table.shared.overlay.follower"
+local watcher = require "sediment.table.watcher"
+
+local Table, check_open = class.new()
+watcher.add_to(Table, check_open)
+
+local REPAIRS, BUFFER_BYTES = 10, 8192
+
+local ffi = compiled.ffi
+local copy_value = ffi and compiled.bind("map_get", "int",
+  "void *, const char *, int, char *, int, bool")
+
+local function read_from_file(self)
+  self.source, self.overlay = self.map, false
+  local is_plain = ffi and self.writable and not self.decode
+  self.buffer = is_plain and ffi.new("char[?]", BUFFER_BYTES) or false
+end
+
+local function driver(self, finish)
+  if self.writable and not steps.reopen(self) then return backend.closed() end
+  if self.writable then return self.log.update_shared(self, finish) end
+  return update_readonly(self)
+end
+
+local function drive(self, finish)
+  if self.offline then return self.offline:update(self, finish) end
+  return driver(self, finish)
+end
+
+-- On a full disk, or while a suspended process holds the lock, a writer keeps the records that it
+-- cannot apply in memory, as a read-only user does.
+local function apply_log(self, finish)
+  if self.log.waits_on_network and not self.scheduler:allows "wait" then
+    return steps.postpone(self)
+  end
+  local done, message, code = backend.unless_closed(self, drive, finish)
+  if not self.writable then return done, message, code end
+  if done and self.source ~= self.map then
+    read_from_file(self)
+  elseif code == "disk_full" or code == "locked" then
+    local fits = backend.unless_closed(self, overflow.fits)
+    if code == "locked" and not (fits or self.must_block) and scheduling.defer(self) then
+      return nil, message, "busy"
+    elseif fits or code == "locked" then
+      self.note, self.note_code = message, code
+      done, message, code = backend.unless_closed(self, update_readonly)
+      if done then self.buffer = false end
+    end
+  end
+  return done, message, code
+end
+
+local function catch_up(self, finish)
+  if self.kv then return kv_topic.update(self, apply_log, finish) end
+  return apply_log(self, finish)
+end
+
+-- For a read that has found its source unusable. An offline table prefers an older state to the
+-- network.
+local function repair(self, finish)
+  local map = self.offline and self.source ~= self.map and self.map
+  if not (map and map:count() and (not self.ordered or map:is_ordered())) then
+    return steps.for_read(self, catch_up, finish)
+  end
+  read_from_file(self)
+  return true
+end
+
+-- Other processes may have changed the table even if this one cannot, so on_change runs regardless.
+local function refresh(self, finish)
+  local done, message, code = catch_up(self, finish)
+  local can_report = self.feed and self.source and code ~= "busy" and code ~= "closed"
+  local calls = can_report and on_change.report(self) or 0
+  if not done then return nil, message, code end
+  return calls
+end
+
+local function update(self, finish)
+  local calls, message, code = refresh(self, finish)
+  if not calls or self.closed or self.life.closed then return calls, message, code end
+  local changes = self.unreported
+  self.unreported, self.changes = 0, self.changes + changes
+  return math.max(calls, changes + (self.writable and self.map:changes() or 0))
+end
+
+-- Reads raise their failures, because nil would mean that the key is absent.
+local function read(self, method, argument)
+  for _ = 1, REPAIRS do
+    local source = self.source
+    if source then
+      local a, b, c, d, e = source[method](source, argument)
+      if a ~= false then return a, b, c, d, e end
+    end
+    errors.must(repair(self))
+  end
+  errors.fail("corrupt", "the table " .. self.name .. " is corrupt after each rebuild")
+end
+
+local function live_entry(self, key, instant)
+  local source = self.source
+  local value, offset, timestamp, p, deadline
+  if source then value, offset, timestamp, p, deadline = source:entry(key) end
+  if value == false or not source then
+    value, offset, timestamp, p, deadline = read(self, "entry", key)
+  end
+  if deadline and deadlines.has_passed(self, deadline, instant) then return nil end
+  return value, offset, timestamp, p, deadline
+end
+
+local function entry(self, key, uncached, instant)
+  local value, offset, timestamp, p, deadline = live_entry(self, key, instant)
+  if value and self.decode then
+    value = (uncached and self.decode or self.cached_decode)(value, key, p, offset)
+  end
+  if value == nil then return nil end
+  return value, offset, timestamp, p, deadline
+end
+
+local function stored(self, key, instant)
+  local text, offset, _, p, deadline = live_entry(self, key, instant)
+  local may_drop = text and self.decode and not self.encode
+  if may_drop and self.cached_decode(text, key, p, offset) == nil then return nil end
+  return text, offset, p, deadline
+end
+
+local function holds(self, key)
+  local text, _, _, _, deadline = read(self, "entry", key)
+  return text ~= nil, deadline, text
+end
+
+function Table:get(key)
+  check_open(self, "get")
+  if type(key) ~= "string" then key = class.to_key(key, "get") end
+  if self.is_current and not (self.source == self.map and self.is_current(self.map)) then
+    freshness.before_read(self, "get")
+  end
+  local buffer = self.buffer
+  if buffer then
+    local size = copy_value(self.map, key, #key, buffer, BUFFER_BYTES, false)
+    if size >= 0 then return (ffi.string(buffer, size)) end -- A tail call aborts traces.
+    if size == -1 then return nil end
+  end
+  return ((self.decode and entry or live_entry)(self, key))
+end
+
+local function get_uncached(self, key, instant)
+  local buffer = self.buffer
+  local size = buffer and copy_value(self.map, key, #key, buffer, BUFFER_BYTES, instant ~= nil)
+  if size and size >= 0 then return (ffi.string(buffer, size)) end
+  return (entry(self, key, true, instant))
+end
+
+local function iterate(self, prefix) return iterator(self, prefix, get_uncached) end
+
+local function no_index(method)
+  error("bad argument #1 to '" .. method .. "' (a shared table has no indexes)", 3)
+end
+
+function Table:lookup()
+  check_open(self, "lookup")
+  no_index "lookup"
+end
+
+function Table:count(name)
+  check_open(self, "count")
+  if name ~= nil then no_index "count" end
+  return (read(self, "count"))
+end
+
+function Table:offset(p)
+  check_open(self, "offset")
+  p = p or 0
+  if check.whole(p) and p >= 0 and p < 2 ^ 31 then
+    local position, _, start = read(self, "position", p)
+    if start >= 0 then return position end
+  end
+  return nil, "there is no partition " .. tostring(p) .. " in the table", "unknown_partition"
+end
+
+function Table:update()
+  check_open(self, "update")
+  if self.log.waits_on_network then self.scheduler:mode("update", "wait", 2) end
+  local changes, message, code = update(self, not self.scheduler.host.spawn)
+  if not (changes and self.feed and self.feed.has_missed) then return changes, message, code end
+  self.feed.has_missed = false
+  return watcher.resync(self)
+end
+
+-- Returns false if the topic was deleted.
+local function read_ends(self)
+  local count, message, code = self.topic:partitions()
+  if code == "unknown_topic" then return false end
+  if not count then return nil, message, code end
+  for p = 0, count - 1 do
+    local start, log_end, why = self.log.bounds(self.topic, p)
+    if not start then return nil, log_end, why end
+    self.ends[p] = log_end
+  end
+  return true
+end
+
+-- The ends come before the update, so that a record between the two is not slept through.
+local function poll(self)
+  local exists, message, code = backend.unless_closed(self, read_ends)
+  if exists then return Table.update(self) end
+  if exists == false then return update(self) end
+  if self.offline then self.offline:note_result(code) end
+  return nil, message, code
+end
+
+local function total_changes(self)
+  return self.changes + (self.writable and self.map:history() or 0)
+end
+
+function Table:wait(timeout_ms)
+  check_open(self, "wait")
+  local deadline = class.deadline(self, timeout_ms)
+  local before = self.kv and total_changes(self)
+  while true do
+    local result, message, code = poll(self)
+    -- All requests share a kv, and another may have taken the count.
+    if result == 0 and before and not (self.closed or self.life.closed) then
+      result = math.abs(total_changes(self) - before)
+    end
+    if result ~= 0 or core.monotonic_ms() >= deadline then return result, message, code end
+    local came, why, its_code = class.await(self, deadline)
+    if came == nil then return nil, why, its_code end
+    if came == "over" then deadline = 0 end
+  end
+end
+
+function Table:snapshot()
+  check_open(self, "snapshot")
+  error("snapshot: a shared table needs no snapshot, because its file outlives the process", 2)
+end
+
+function Table:stats()
+  check_open(self, "stats")
+  freshness.before_read(self, "stats")
+  local keys, bytes = read(self, "count")
+  local stats = { keys = keys, file_bytes = bytes, changes = self.changes, origin = "shared" }
+  if self.writable then
+    local built
+    stats.changes, built, stats.note, stats.note_code = self.map:history()
+    if built then stats.origin = "log" end
+    if self.source ~= self.map then stats.note, stats.note_code = self.note, self.note_code end
+  elseif self.source ~= self.map and not (self.source --[[@as table]]).base then
+    stats.origin, stats.note_code = "log", "readonly"
+    stats.note = "the table is in private memory until a writer builds the shared file"
+  end
+  if self.offline then self.offline:add_stats(self, stats) end
+  return retention.add_stats(self, scheduling.add_stats(self, stats))
+end
+
+function Table:close()
+  check.receiver(self, Table, "close", 2)
+  self.closed, self.source, self.overlay = true, false, false
+  self.cached_decode, self.evict = false, false
+  if self.feed then self.feed.cursor:close() end
+  watcher.release_all(self)
+  if self.map then self.map:close() end
+  self.scheduler:notify()
+  return true
+end
+
+-- The caller may have modified the cached value, and the write may fail or yield.
+local function before_write(self, key)
+  if self.evict then self.evict(key) end
+  if not self.kv then return nil end
+  local _, message, code = kv_topic.check(self)
+  return message, code
+end
+
+local open
+
+local function read_on(self) return update(self) end
+local function versions_of(self, key) return (read(self, "versions", key)) end
+
+local function locate(self, key)
+  if self.source then return self.source:locate(key) end
+end
+
+local function forgotten_in(self, key, p, timestamp)
+  if self.source ~= self.map and not self.source.base then return nil end
+  local may_have, home = self.map:may_have_forgotten(key, p, timestamp)
+  return may_have and home or nil
+end
+
+-- Readers keep the old contents until the new ones are complete.
+local function switch_topic(self, topic)
+  local options = { ordered = self.ordered, is_fresh = self.kv }
+  local fresh, message, code = open(fields.new(self, topic), options)
+  if not fresh then return nil, message, code end
+  local old = self.closed and fresh.map or self.map
+  if not self.closed then
+    self.topic, self.map, self.source, self.overlay = topic, fresh.map, fresh.source, fresh.overlay
+    self.buffer, self.ends, self.current_sum = self.source == self.map and self.buffer, {}, false
+    self.peers = fresh.peers
+  end
+  fresh.closed = true
+  if old then old:close() end
+  return true
+end
+
+local function apply_own(self, key, value, offset, p, partitions, status, timestamp, deadline)
+  self.partitions = partitions
+  if self.source ~= self.map then
+    local version = timestamp and status < 0 and {
+      partition = p, offset = offset, timestamp = timestamp, value = value, deadline = deadline,
+    }
+    if not (version and overflow.add(self, key, version)) then return false end
+  elseif status ~= steps.DONE and status ~= steps.REWRITING then
+    return false
+  end
+  if status == steps.REWRITING and scheduling.defer(self) then steps.yield(self, status, 0) end
+  if self.feed then on_change.report(self) end
+  return true
+end
+
+-- Its callbacks run between updates, so they can use every method.
+local function is_inside() return false end
+
+local function new_cursor(self, prefix) return Cursor.new(self, prefix, true) end
+
+class.complete(Table, {
+  iterate = iterate, find = entry, stored = stored, locate = locate, versions_of = versions_of,
+  forgotten_in = forgotten_in, before_write = before_write, apply_own = apply_own,
+  read_on = read_on, refresh = refresh, catch_up = repair, driver = driver, is_inside = is_inside,
+  switch_topic = switch_topic, new_cursor = new_cursor, holds = holds, get_private = get_uncached,
+})
+
+-- An offline table starts with its saved file, and needs no update to succeed.
+local function start_saved(self)
+  read_from_file(self)
+  while (select(3, self.map:position(self.partitions)) or -1) >= 0 do
+    self.partitions = self.partitions + 1
+  end
+  if not self.offline.is_away then
+    local changes, message, code = self:update()
+    if not (self.offline.is_away or code == "busy") then return changes, message, code end
+  end
+  if self.feed then on_change.report(self) end
+  return 0
+end
+
+--- Adds its fields to those that all tables have, and reads the topic.
+---@param self table becomes a sediment.table.shared_fields
+---@param options table
+---@return table? state
+---@return string? message
+---@return string? code
+function open(self, options)
+  local map, message, code = options.map, nil, nil
+  if map == nil then map, message, code = self.log.map_open(self.topic) end
+  if map == nil then return nil, message, code end
+  self.map, self.writable = map, map and map:is_writable()
+  self.peers = options.is_fresh and map and peers.join(map, options.keeper) or false
+  self.ordered = options.ordered or false
+  if self.ordered and self.writable then map:require_order() end
+  self.offline, self.until_ms = options.keeper or false, options.until_ms or false
+  self.deferred, self.is_lagging, self.must_block = false, false, false -- steps.lua
+  self.cached_decode, self.evict = false, false
+  if self.decode then self.cached_decode, self.evict = cache(self.decode, options.cache_bytes) end
+  self.source, self.buffer, self.direct = false, false, self.log.direct
+  self.overlay, self.rejected_build, self.unreported = false, false, 0 -- readonly.lua
+  self.verified, self.kept, self.keep_lease = {}, false, false
+  self.is_sampled = false
+  self.follow = options.follow or false
+  self.feed = options.on_change and on_change.new(self, options.on_change) or false
+  setmetatable(self, Table)
+  local ok, changes
+  ok, changes, message, code = pcall(options.is_saved and start_saved or self.update, self)
+  self.until_ms = false
+  if not ok then
+    self:close()
+    error(changes, 0)
+  end
+  if code == "resync" then changes = 0 end -- The callback has had every live key since.
+  local is_converting = changes and self.ordered and self.writable and not map:is_ordered()
+  if is_converting then catch_up(self, true) end
+  if changes or (code == "busy" and scheduling.defer(self)) then return self end
+  self:close()
+  return nil, message, code
+end
+
+return open

@@ -1,0 +1,103 @@
+-- The methods of ordered tables. Other tables have them too, to report the usage error.
+local check = require "sediment.base.check"
+local freshness = require "sediment.table.kv.freshness"
+local less = require("sediment.table.shared.sorted_keys").less
+local range = require "sediment.table.shared.range"
+local usage = require "sediment.base.usage"
+
+local ordered = {}
+
+---@class sediment.range_options
+---@field prefix? string only keys that start with this
+---@field from? string the lower bound, inclusive
+---@field to? string the upper bound, exclusive
+---@field after? string continue after this key, in the direction of the iteration
+---@field reverse? boolean in descending order
+---@field limit? integer return at most this many keys
+
+local OPTIONS = {
+  prefix = "string", from = "string", to = "string", after = "string", reverse = "boolean",
+  limit = "count",
+}
+
+-- The first string after all that have the prefix, or nil if there is none.
+local function end_of(prefix)
+  local size = #prefix
+  while size > 0 and prefix:byte(size) == 255 do size = size - 1 end
+  return size > 0 and prefix:sub(1, size - 1) .. string.char(prefix:byte(size) + 1) or nil
+end
+
+local function lower(a, b) return a and b and less(b, a) and b or a or b end
+local function higher(a, b) return a and b and less(a, b) and b or a or b end
+
+--- Returns where an iteration starts and stops, as shared/range.lua takes them.
+---@param options sediment.range_options already checked
+---@return string|false start, string|false stop, boolean reverse, boolean inclusive
+function ordered.bounds(options)
+  local prefix, after = options.prefix, options.after
+  local low = higher(options.from, prefix) or false
+  local high = lower(options.to, prefix and end_of(prefix)) or false
+  if options.reverse then return lower(high, after) or false, low, true, false end
+  local start = higher(low, after) or false
+  return start, high, false, start ~= after
+end
+
+---@param self table
+---@param options sediment.range_options already checked
+---@return fun(): string?, any
+function ordered.iterator(self, options)
+  local start, stop, reverse, inclusive = ordered.bounds(options)
+  return range.iterator(self, start, stop, reverse, inclusive, options.limit or math.huge)
+end
+
+local function check_ordered(self, method)
+  if self.ordered then return end
+  local text = "%s: the table %s is not ordered; open it with { shared = true, ordered = true }"
+  usage.raise(text:format(method, self.name))
+end
+
+--- Checks a call of `range`.
+---@param self table
+---@param argument integer the position of the options
+---@param options any
+---@return sediment.range_options
+function ordered.options(self, argument, options)
+  check_ordered(self, "range")
+  return (check.options("range", argument, options, OPTIONS, 1))
+end
+
+---@param Table sediment.table
+---@param check_open fun(self: any, method: string)
+---@param to_key fun(key: any, method: string): string
+function ordered.add_methods(Table, check_open, to_key)
+  ---@class sediment.table
+  local methods = Table
+
+  --- Iterates over keys and values in the byte order of the keys.
+  ---@param options? sediment.range_options
+  ---@return fun(): string?, any
+  function methods:range(options)
+    check_open(self, "range")
+    return freshness.each_step(self, ordered.iterator(self, ordered.options(self, 1, options)))
+  end
+
+  --- The greatest key at or below `key`, and its value; nil if there is none.
+  ---@param key string|number
+  ---@return string? key, any value
+  function methods:floor(key)
+    check_open(self, "floor")
+    check_ordered(self, "floor")
+    return range.nearest(self, to_key(key, "floor"), true)
+  end
+
+  --- The least key at or above `key`, and its value; nil if there is none.
+  ---@param key string|number
+  ---@return string? key, any value
+  function methods:ceiling(key)
+    check_open(self, "ceiling")
+    check_ordered(self, "ceiling")
+    return range.nearest(self, to_key(key, "ceiling"), false)
+  end
+end
+
+return ordered

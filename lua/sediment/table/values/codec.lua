@@ -1,0 +1,101 @@
+-- Converts between a record's bytes and the value that a table returns.
+local core = require "sediment.core"
+local errors = require "sediment.base.errors"
+local json = require "sediment.table.values.json"
+local optional_module = require "sediment.base.optional_module"
+local shown_key = require "sediment.table.values.shown_key"
+
+local codec = {}
+
+local loaded = package.loaded -- A host may hide `package` later.
+
+
+-- Given a second argument, tonumber takes it as the base, and cjson rejects it.
+local function takes_one_argument(decode)
+  if decode == tonumber then return true end
+  for _, name in ipairs { "cjson", "cjson.safe" } do
+    local module = loaded[name]
+    if type(module) == "table" and core.same_c_function(decode, module.decode) then return true end
+  end
+  return false
+end
+
+-- Programs compare what they raise with error(message, 0), so that stays as it is.
+local function classify(failure)
+  local raiser = debug.getinfo(2, "f")
+  local exact = type(failure) ~= "string"
+    or (raiser and raiser.func == error and not failure:find ":%d+: ")
+  return { failure = failure, exact = exact }
+end
+
+local WHERE = "%s (while decoding topic '%s', partition %d, offset %.0f, key %s)"
+
+---@param topic string
+---@param decode function
+---@param decode_key? function
+---@return fun(value: string, key: string, partition: integer, offset: integer): any
+local function decoder(topic, decode, decode_key)
+  -- Without a Lua caller, error(message, 2) would have no position and look like level 0.
+  local call = takes_one_argument(decode) and function(value) return (decode(value)) end
+    or decode_key and function(value, key) return (decode(value, decode_key(key))) end
+    or function(value, key) return (decode(value, key)) end
+  return function(value, key, partition, offset)
+    local ok, result = xpcall(call, classify, value, key)
+    if ok then return result end
+    if type(result) ~= "table" then error(result, 0) end -- Memory errors skip the handler.
+    if result.exact then error(result.failure, 0) end
+    local failure = result.failure:gsub("^.-sediment/table/[%a_/]+%.lua:%d+: ", "")
+    error(WHERE:format(failure, topic, partition, offset, shown_key(key)), 0)
+  end
+end
+
+--- The same for a named format, and the program's `decode` after it.
+---@param topic string
+---@param format sediment.format
+---@param decode function|false
+local function format_decoder(topic, format, decode)
+  return function(bytes, key, partition, offset)
+    local value, problem, code = errors.catch(format.value, bytes)
+    if code then
+      errors.fail(code, WHERE:format(problem, topic, partition, offset, shown_key(key)))
+    end
+    if value == nil or not decode then return value end
+    return decode(value, key, partition, offset)
+  end
+end
+
+--- Raises if the value does not fit.
+---@param format sediment.format
+---@param value any
+---@return string
+function codec.encode(format, value)
+  if not format.encode then error(("the format %s cannot be written"):format(format.name), 0) end
+  local bytes, problem = format.encode(value)
+  return bytes or error(problem, 0)
+end
+
+---@class sediment.table.values.codec
+---@field decode function|false
+---@field encode function|false
+
+---@param topic string
+---@param options table
+---@param format? sediment.format
+---@param warn? fun(problem: string)
+---@return sediment.table.values.codec? codec
+---@return string? message
+---@return string? code
+function codec.new(topic, options, format, warn)
+  local own = options.decode and decoder(topic, options.decode, options.decode_key) or false
+  if format then -- `encode` is the reverse of `decode`, so the program's function leaves none.
+    local encode = not own and function(value) return codec.encode(format, value) end
+    return { decode = format_decoder(topic, format, own), encode = encode }
+  end
+  if options.format ~= "json" then return { decode = own, encode = false } end
+  local cjson = optional_module "cjson"
+  if not cjson then return nil, 'format = "json" needs lua-cjson; install it', "unsupported" end
+  local decode, encode = json.new(cjson, options.is_fresh, options.keeps_floats, warn)
+  return { decode = decoder(topic, decode), encode = encode }
+end
+
+return codec
