@@ -56,7 +56,7 @@ describe("the command", function()
   it("warns even with --quiet that windows may count the removal of a deadline", function()
     commands.fill(1, { cleanup_policy = "compact" })
     local state = assert(store:table "t")
-    assert(state:put("a", 1, { ttl = "1000d" }) and state:expire("a", false, { sync = true }))
+    assert(state:put("a", 1, { ttl = "1000d" }) and state:put("a", 1, { sync = true }))
     commands.write([[
       local window
       return {

@@ -152,7 +152,7 @@ describe("a job", function()
       assert.no_matches("deadline", warnings(counting()))
       assert(state:expire("a", false) and state:put("b", 1))
       local text = warnings(counting())
-      assert.matches("^t%-0@3 has no deadline, unlike other records[^\n]*$", text)
+      assert.matches("^t%-0@4 has no deadline, unlike other records[^\n]*$", text)
     end)
 
     it("rejects settings that have an unknown member", function()

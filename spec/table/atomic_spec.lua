@@ -72,6 +72,7 @@ for kind, options in pairs {
       assert.is_true(state:expire("a", false, { sync = true }))
       assert.equal(math.huge, state:ttl "a")
       local last = support.collect(topic:records())[3]
+      assert.equal("sediment.renewal", table.remove(last.headers)[1])
       assert.same({ "[1.0, 2]", { { "h", "v" } } }, { last.value, last.headers })
       assert(topic:append("a", "[3.0]", { ttl = 10 }) and state:expire("a", 1))
       assert.equal("a=[3.0]", support.words(topic:records { from = 4 }))

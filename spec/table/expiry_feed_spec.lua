@@ -226,4 +226,13 @@ describe("an expiry before a write with an earlier timestamp", function()
       end
     end)
   end
+
+  it("has a marked tombstone", function()
+    open(KINDS[1], 1)
+    assert(writer:put("k", "a", { ttl = 1000 }))
+    now = now + 1000
+    assert(writer:put("k", "b", { timestamp = now - 5000 }))
+    local tombstone = support.collect(topic:records())[2]
+    assert.same({ nil, { { "sediment.expired" } } }, { tombstone.value, tombstone.headers })
+  end)
 end)

@@ -93,11 +93,10 @@ local function with_headers(state, key, own, text, offset, p)
 end
 
 -- The headers of the record with which `expire` repeats a value.
-local function renewed(state, own, headers, value, deadline)
+local function renewed(own, headers, value)
   headers = source_header.without(headers) -- The new record is not the mirrored source's.
   if own and own.size then return headers end -- A job's coalescing makes the two records one.
-  -- Programs of release 0.3.0 get back just their own headers when they remove a deadline.
-  return renewal.set(headers, (deadline or state.kv) and value)
+  return renewal.set(headers, value)
 end
 
 local function resolve(change, state, key, own, instant)
@@ -118,7 +117,7 @@ local function resolve(change, state, key, own, instant)
   end
   local value, new_deadline = change.decide(text, deadline, state.log.now(state.store))
   if value == nil then return false end
-  headers = is_renewal and value and renewed(state, own, headers, value, new_deadline)
+  headers = is_renewal and value and renewed(own, headers, value)
   if headers then options = check.copy_with(options or {}, "headers", headers) end
   return true, value or nil, deadlines.fix(options, value and new_deadline), offset, p, deadline
 end
