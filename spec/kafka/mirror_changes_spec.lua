@@ -161,27 +161,6 @@ describe("a mirror", function()
     assert.matches("gone%-$", sites.words(here))
   end)
 
-  for _, second in ipairs { "edge", "middle" } do
-    it("warns when that of the " .. second .. " opens a second path", function()
-      local from = { edge = here, middle = sites.new() }
-      local first = second == "edge" and "middle" or "edge"
-      put(here, "1")
-      sites.mirror(here, from.middle, "edge", { name = "inner" })
-      assert.not_matches("twice", warnings(from[first], there, first))
-      assert.matches("'edge' arrive in the target twice", warnings(from[second], there, second))
-    end)
-  end
-
-  it("warns about writes of a key that have crossed", function()
-    for name, site in pairs { here = here, there = there } do
-      assert(site.topic:alter { cleanup_policy = "compact" })
-      put(site, name)
-    end
-    sites.mirror(here, there, "here")
-    assert.matches("both have written 1 keys", warnings(there, here, "there"))
-    assert.matches("both have written 1 keys", warnings(here, there, "here"))
-  end)
-
   it("notices a source that was reloaded to the same offsets between two polls", function()
     put(there, "old")
     start(there, here)

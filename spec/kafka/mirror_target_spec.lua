@@ -239,23 +239,6 @@ describe("a cluster", function()
       assert.matches("is murmur2, and the source's crc32", warnings(source, used, "id"))
       assert.equal("murmur2", used.topic:config().partitioner)
     end)
-
-    it("is sampled once as a target, and warns only if the source differs", function()
-      local target = fill(cluster { partitions = 4 })
-      local same = fill(sites.new { partitions = 4, partitioner = "crc32" })
-      local other = sites.new { partitions = 4 }
-      assert(other.topic:append("k", "v"))
-      assert.not_matches("other partitions", warnings(same, target, "same"))
-      assert.matches("is crc32, and the source's murmur2", warnings(other, target, "other"))
-      local partitioning = require "sediment.admin.partitioning"
-      local sample = partitioning.sample
-      finally(function() partitioning.sample = sample end)
-      rawset(partitioning, "sample", function(log, ...)
-        assert(not log.is_cluster, "sampled again")
-        return sample(log, ...)
-      end)
-      assert.not_matches("other partitions", warnings(fill(same), target, "same"))
-    end)
   end)
 
   it("gets warnings about its configs", function()

@@ -16,7 +16,7 @@ local resume = require "sediment.mirror.progress.resume"
 
 local must = errors.must
 
-local PIECE_BYTES, LEAST_ROOM, ANY_COUNT = 256 * 1024, 1024, 2 ^ 30
+local PIECE_BYTES, ANY_COUNT = 256 * 1024, 2 ^ 30
 local REFRESH_MS, SAVE_MS, SURVEY_MS, VERIFY_MS = 2000, 60000, 8000, 3600000
 local REFRESH_POLLS, SURVEY_POLLS = 4, 8 -- Both grow with the partitions, as the pauses do.
 local PASS_BYTES = 12 * 1024 * 1024 -- A local transaction has at most 16 MiB.
@@ -43,8 +43,6 @@ local REJECTIONS = {
 ---@field ends? integer[] of the current or last pass
 ---@field cursor? integer the partition that the pass has reached
 ---@field room integer how many records a chunk may have, which narrows down a rejected one
----@field next_room? integer its value once the chunk has been narrowed down to a suspect
----@field rejection? string the code of the last rejected chunk
 ---@field notices string[] to log once the chunk is committed
 ---@field piece any the record buffer that is read into
 ---@field is_changed? boolean the state must be saved even without records
@@ -82,7 +80,7 @@ local function save(self)
   local may_lose = self.source.is_cluster and self.cursor ~= nil and self.cursor < #self.ends
   crash_points.reach "mirror.commit"
   local done, message, code, is_unknown = self.target:commit(self.chunk, self.is_awaited, may_lose)
-  crash_points.reach(done and "mirror.committed" or "mirror.commit_failed")
+  if done then crash_points.reach "mirror.committed" end
   local bytes = self.chunk.bytes
   self.is_unsynced = may_lose
   self.chunk:clear()
@@ -203,25 +201,16 @@ local function read_again(self, cursor, room)
   self.cursor, self.room = cursor, room
 end
 
--- A rejected chunk is halved until it is one record. Each attempt costs a transaction, so a suspect
--- is sent alone at once.
+-- A rejected chunk is halved until it is one record.
 local function commit_chunk(self, cursor)
-  local count, next_room = self.chunk.count, self.next_room
-  local index = count > 1 and self.sender:suspect()
-  self.next_room = index and math.max(2 * index, LEAST_ROOM) or nil
-  if index then return read_again(self, cursor, math.max(1, index - 1)) end
+  local count = self.chunk.count
   local done, message, code, is_unknown = save(self)
-  if done then
-    if count == 1 and next_room then self.rejection = nil end -- The guess may have been wrong.
-  elseif is_unknown or count == 0 or not REJECTIONS[code] then
-    errors.fail(code, message)
-  elseif count == 1 then
+  if not done then
+    if is_unknown or count == 0 or not REJECTIONS[code] then errors.fail(code, message) end
+    if count > 1 then return read_again(self, cursor, math.floor(count / 2)) end
     send_dead_letter(self, message, code)
-  else
-    self.rejection = code
-    return read_again(self, cursor, math.floor(count / 2))
   end
-  self.room = next_room or count >= self.room and math.min(2 * count, ANY_COUNT) or self.room
+  if count >= self.room then self.room = math.min(2 * count, ANY_COUNT) end
 end
 
 -- ---- passes ----
@@ -315,7 +304,7 @@ function Session:step(bytes_most)
   if count > 0 or self.is_changed or is_old or must_show then commit_chunk(self, cursor) end
   if count > 0 then self.moved_ms = core.wall_ms() end
   self.is_caught_up = is_first and self.cursor >= #self.ends
-  self.sender:review(self.cursor >= #self.ends)
+  self.sender:review()
   self.stepped_ms = core.monotonic_ms()
   -- Otherwise a slow link would carry the last batches again after each pass.
   self.verified_ms = self.verified_ms + self.stepped_ms - began_ms

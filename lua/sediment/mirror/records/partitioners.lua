@@ -10,7 +10,6 @@ local KEYS, RECORDS, GROWTH = 256, 5000, 1.25
 ---@class sediment.mirror.records.partitioners
 ---@field session sediment.mirror.session
 ---@field source? string recognized from a cluster's mirrored records
----@field target? string recognized from a cluster's sample, or assumed for it
 ---@field is_target_new? boolean it had no records before this session's first
 ---@field has_begun? boolean
 ---@field sample sediment.key_sample
@@ -25,21 +24,6 @@ Partitioners.__index = Partitioners
 function Partitioners.new(session)
   return setmetatable({ session = session, sample = {}, seen = {}, judged = 0, left = RECORDS },
     Partitioners)
-end
-
--- Only a mirror's first records cause a download, so that a restart costs nothing.
-local function meet_target(self)
-  local session = self.session
-  local target = session.target
-  if session.state.records > 0 then return end
-  self.is_target_new = target:is_empty()
-  if not target.is_cluster then return end
-  if not self.is_target_new then
-    local sample = partitioning.sample(target.log, must(target.log:numbers()))
-    self.target = partitioning.recognize(sample, must(target.log:count()), "murmur2")
-  end
-  -- Two clusters tend to have the same producers.
-  if not session.source.is_cluster then self.target = self.target or "murmur2" end
 end
 
 -- Tombstones also go to a key's earlier partitions, and librdkafka scatters empty keys.
@@ -72,7 +56,10 @@ end
 function Partitioners:note(p, records)
   local source, is_first = self.session.source, not self.has_begun
   if source.count == 1 then return false end
-  if is_first then meet_target(self) end
+  local target = self.session.target
+  if is_first and self.session.state.records == 0 and not target.is_cluster then
+    self.is_target_new = target:is_empty()
+  end
   self.has_begun = true
   if not source.is_cluster or self.left <= 0 then return is_first end
   add_keys(self, p, records)
@@ -89,7 +76,7 @@ end
 function Partitioners:names()
   local source, target = self.session.source, self.session.target
   return self.source or not source.is_cluster and source.config.partitioner or nil,
-    self.target or not target.is_cluster and target.config.partitioner or nil
+    not target.is_cluster and target.config.partitioner or nil
 end
 
 return Partitioners

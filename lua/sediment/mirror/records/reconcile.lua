@@ -7,7 +7,6 @@ local differences = require "sediment.copy.compare.keys"
 local errors = require "sediment.base.errors"
 local origins = require "sediment.mirror.sharing.origins"
 local resume = require "sediment.mirror.progress.resume"
-local suspect = require "sediment.mirror.suspect"
 
 local convergence = {}
 
@@ -39,7 +38,7 @@ local function compare(session, p, compares)
     fingerprint = function(record)
       if not compares then return "" end
       -- A rejected record is missing from the target for a reason.
-      if state.rejected > 0 and suspect.is_likely(record, target) then return nil end
+      if state.rejected > 0 and target:would_reject(record) then return nil end
       local deadline = record.headers and core.deadline(record.headers)
       return core.digest("", { { value = record.value } }) .. ("%.0f"):format(deadline or 0)
     end,

@@ -4,7 +4,6 @@ local Sieve = require "sediment.mirror.sharing.filter"
 local Watch = require "sediment.mirror.records.config_check"
 local convergence = require "sediment.mirror.records.reconcile"
 local origins = require "sediment.mirror.sharing.origins"
-local suspect = require "sediment.mirror.suspect"
 
 ---@class sediment.mirror.records.sender
 ---@field session sediment.mirror.session
@@ -49,18 +48,11 @@ function Sender:add(p, bytes_left)
   return is_over
 end
 
---- The index of a record in the chunk that the target will probably reject.
----@return integer?
-function Sender:suspect()
-  return suspect.find(self.session.chunk, self.session.target, self.session.rejection)
-end
-
 --- Call when the chunk is cleared, with whether it was discarded.
 function Sender.settle(_, _) end
 
 --- Call after each step's commit.
----@param is_over boolean the pass has ended
-function Sender:review(is_over) self.session.sieve:review(is_over) end
+function Sender.review(_) end
 
 --- Call after each pass and its comparison.
 function Sender.report(_) end

@@ -48,13 +48,10 @@ function Sender:add(p, bytes_left)
   return waits
 end
 
---- The chunk has rows, whose indexes are not those of their events.
-function Sender.suspect(_) return nil end
-
 ---@param is_discarded boolean
 function Sender:settle(is_discarded) self.rows.writer:settle(is_discarded) end
 
-function Sender:review(_)
+function Sender:review()
   if self.session.is_held then self.session.is_caught_up = false end
 end
 

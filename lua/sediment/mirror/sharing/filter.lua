@@ -1,9 +1,7 @@
 -- Decides which of the records that a mirror has read are sent, and with which codec.
 -- Failures are raised as error objects.
-local Audit = require "sediment.mirror.audit"
 local Chunk = require "sediment.mirror.target.chunk"
 local Echoes = require "sediment.mirror.sharing.echoes"
-local Paths = require "sediment.mirror.paths"
 local Replay = require "sediment.mirror.sharing.resent_records"
 local Returns = require "sediment.mirror.sharing.expiry_echoes"
 local Rivals = require "sediment.mirror.sharing.expiry_conflicts"
@@ -12,6 +10,11 @@ local errors = require "sediment.base.errors"
 local origins = require "sediment.mirror.sharing.origins"
 local registry = require "sediment.registry"
 
+local LOOP = "the source has records with this mirror's own source id '%s': two mirrors share the "
+  .. "id, or the records travel in a loop"
+local TWICE = "the records of source '%s' arrive in the target twice: through this mirror, and "
+  .. "through that of '%s'"
+
 ---@class sediment.mirror.sharing.filter
 ---@field session sediment.mirror.session
 ---@field rivals sediment.mirror.sharing.expiry_conflicts
@@ -19,8 +22,7 @@ local registry = require "sediment.registry"
 ---@field replay sediment.mirror.sharing.resent_records
 ---@field echoes sediment.mirror.sharing.echoes
 ---@field carry_schemas fun(records: any): true?, string?, string?
----@field audit sediment.mirror.audit
----@field paths sediment.mirror.paths
+---@field writers? table<string, table> the mirrors that write to a local target
 ---@field has_echoes? boolean so the target has writers of its own
 local Sieve = {}
 Sieve.__index = Sieve
@@ -32,13 +34,24 @@ function Sieve.new(session)
   return setmetatable({
     session = session, rivals = Rivals.new(session), replay = Replay.new(session),
     echoes = echoes, returns = Returns.new(session, echoes),
-    audit = Audit.new(session), paths = Paths.new(session),
     carry_schemas =
       registry.carrier(session.source.log.store, session.target.store, session.job.registry),
   }, Sieve)
 end
 
-local function select_echoes(self, p, records, skipped)
+-- Warns if the records that are forwarded for another source also reach the target directly.
+local function check_forwarded(self, id)
+  local session, target = self.session, self.session.target
+  if id == target.source_id then return session.warn("loop", LOOP:format(id)) end
+  if target.is_cluster or not target.source_id then return end
+  self.writers = self.writers or origins.writers(target.log)
+  if self.writers[id] and not self.has_second_path then
+    session.warn("paths", TWICE:format(id, id))
+    self.has_second_path = true
+  end
+end
+
+local function select_echoes(self, records, skipped)
   local carriers, state = records:carriers(Chunk.SOURCE_HEADER), self.session.state
   for id, is_echo in pairs(self.echoes:find(carriers)) do
     if is_echo then
@@ -49,10 +62,8 @@ local function select_echoes(self, p, records, skipped)
   for id, indexes in pairs(carriers) do
     local cluster = self.echoes.clusters[id]
     if cluster then origins.forward(state, id, cluster) end
-    local last = indexes[#indexes]
-    if not skipped[last] then self.paths:forward(id, p, records:record(last).timestamp) end
+    if not skipped[indexes[#indexes]] then check_forwarded(self, id) end
   end
-  self.audit:note(p, records, skipped)
 end
 
 -- A cluster's producer has one codec, so the first compressed records need a new session.
@@ -71,7 +82,7 @@ end
 function Sieve:apply(p, records, bytes)
   if #records == 0 then return end
   local session, skipped = self.session, {}
-  select_echoes(self, p, records, skipped)
+  select_echoes(self, records, skipped)
   self.replay:select(p, records, skipped)
   self.rivals:select(p, records, skipped)
   self.returns:select(p, records, skipped)
@@ -83,14 +94,6 @@ function Sieve:apply(p, records, bytes)
   choose_codec(session, records)
   errors.must(self.carry_schemas(records))
   session.watch:note(p, records)
-  self.paths:note(p, records)
-end
-
---- Call after each step.
----@param is_over boolean the pass has ended
-function Sieve:review(is_over)
-  self.audit:check(is_over)
-  if is_over then self.paths:check() end
 end
 
 function Sieve:close() self.rivals:close() end

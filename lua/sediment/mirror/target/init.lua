@@ -6,6 +6,7 @@ local cluster_configs = require "sediment.topic.cluster_configs"
 local core = require "sediment.core"
 local ends = require "sediment.copy.endpoint"
 local errors = require "sediment.base.errors"
+local record_size = require "sediment.topic.record_size"
 local remote = require "sediment.local.remote"
 local tasks = require "sediment.scheduler.tasks"
 local transaction = require "sediment.transaction"
@@ -123,6 +124,18 @@ function Target:now() return self.is_cluster and core.wall_ms() or core.now(self
 function Target:is_ours(headers, p, offset)
   if offset and offset < (self.copied[p] or 0) then return true end
   return not self.source_id or Chunk.source_of(headers) == self.source_id
+end
+
+--- Whether the topic's configs would reject a record.
+---@param record table
+---@return boolean
+function Target:would_reject(record)
+  local config, ahead_ms = self.config, record.timestamp - self:now()
+  if record_size(record.key, record.value, record.headers) > config["max.message.bytes"] then
+    return true
+  end
+  return ahead_ms > (config["message.timestamp.after.max.ms"] or math.huge)
+    or -ahead_ms > (config["message.timestamp.before.max.ms"] or math.huge)
 end
 
 --- A record keeps the number of its partition.
