@@ -217,7 +217,7 @@ describe("sites", function()
           local journal = assert(Journal.open(to))
           local partition = Partition.new(from, to, journal, 0, true, target.topic:config())
           local ok, why = pcall(function()
-            assert(partition:begin())
+            partition:begin()
             while #assert(partition:step()) > 0 do pass(1, target) end
             pass(1, target)
             assert(compare.verify(partition))

@@ -1,5 +1,4 @@
--- The two ends of a copy: a topic of a store, here or on a cluster, or a partition's folder. Both have the same methods; iterators raise,
--- the others answer nil, message, code:
+-- The two ends of a copy: a topic of a store, here or on a cluster, or a partition's folder. Both have the same methods:
 --
 --   name, where             the topic's name; the store's path, for messages
 --   count()                 how many partitions it has
@@ -10,8 +9,8 @@
 --   id()                    the topic id in hex; nil if it is not known
 --   origin()                the time of the backup that it was restored from, if any
 --   cut()                   ends of all partitions, counted from 1, that split no transaction; nil if they are not known
---   purge_floor(p)          nil if the end has none; raises
---   may_compact(p)          whether compaction may have removed records; raises
+--   purge_floor(p)          nil if the end has none
+--   may_compact(p)          whether compaction may have removed records
 --   close()
 local address = require "sediment.base.address"
 local check = require "sediment.base.check"
@@ -25,7 +24,7 @@ local numbers = require "sediment.base.numbers"
 local plain_open = require "sediment.api.open"()
 local tasks = require "sediment.scheduler.tasks"
 
-local must = errors.must
+local fail, must = errors.fail, errors.must
 
 local ends = {}
 
@@ -50,49 +49,41 @@ local function exists(path)
   return f ~= nil and f:close()
 end
 
-function Stored:count() return self.topic:partitions() end
+function Stored:count() return must(self.topic:partitions()) end
 
 function Stored:numbers()
-  local count, message, code = self.topic:partitions()
-  if not count then return nil, message, code end
   local list = {}
-  for p = 0, count - 1 do list[#list + 1] = p end
+  for p = 0, self:count() - 1 do list[#list + 1] = p end
   return list
 end
 
-function Stored:earliest(p) return self.topic:earliest(p) end
+function Stored:earliest(p) return must(self.topic:earliest(p)) end
 
 -- A broker that has just come back, or has just become the leader, may take an older offset for the end, until it has looked closer.
 local SETTLE_MS = 3000
 
 function Stored:latest(p, known)
-  local log_end, message, code = self.topic:latest(p)
-  if not log_end or not known or log_end >= known or not self.is_cluster then return log_end, message, code end
-  local waited
-  waited, message, code = self.topic:wait(known - 1, SETTLE_MS, p)
-  if not waited and message then return nil, message, code end
-  return waited or log_end
+  local log_end = must(self.topic:latest(p))
+  if not known or log_end >= known or not self.is_cluster then return log_end end
+  return must(self.topic:wait(known - 1, SETTLE_MS, p)) or log_end
 end
 
 --- The same when it is `known` to be there, and may be anywhere up to `most`: where it stays.
 function Stored:settled(p, known, most)
-  local log_end, message, code = self:latest(p, known)
-  while log_end and log_end < most and self.is_cluster do
-    local more
-    more, message, code = self.topic:wait(log_end, SETTLE_MS, p)
-    if not more and message then return nil, message, code end
+  local log_end = self:latest(p, known)
+  while log_end < most and self.is_cluster do
+    local more = must(self.topic:wait(log_end, SETTLE_MS, p))
     if not more then break end
     log_end = more
   end
-  return log_end, message, code
+  return log_end
 end
 
 function Stored:records(p, from, to) return self.topic:records { partition = p, from = from, to = to } end
 
 --- The topic's own configs and the saved defaults that decide about deletion, by dotted names.
 function Stored:configs()
-  local described, message, code = self.topic:describe()
-  if not described then return nil, message, code end
+  local described = must(self.topic:describe())
   local own, saved = {}, self.store:defaults() or {}
   for name, config in pairs(described) do
     if config.source == "topic" or (inheritance.CONFIGS[name] or {}).saved and saved[name] then own[name] = config.value end
@@ -112,7 +103,7 @@ end
 
 function Stored:cut()
   while not self.is_cluster do
-    local cut, message, code = core.cut(self.topic, must(self:count()))
+    local cut, message, code = core.cut(self.topic, self:count())
     if cut ~= false then return must(cut, message, code) end       -- false: partitions were added
   end
 end
@@ -153,8 +144,8 @@ Bare.__index = Bare
 
 function Bare:count() return self.number + 1 end
 function Bare:numbers() return { self.number } end
-function Bare:earliest() return self.partition:earliest() end
-function Bare:latest() return self.partition:latest() end
+function Bare:earliest() return must(self.partition:earliest()) end
+function Bare:latest() return must(self.partition:latest()) end
 function Bare:records(_, from, to) return self.partition:records { from = from, to = to } end
 function Bare.origin() end
 function Bare.cut() end
@@ -184,12 +175,10 @@ function Bare.configs() return { ["retention.ms"] = -1 } end
 local function open_folder(path, name)
   local last = path:gsub("/+$", ""):match "[^/]*$"
   local topic, number = last:match "^(.+)%-(%d+)$"
-  if not topic then return nil, path .. ": the name of a partition directory must end in its number, as " .. name .. "-0 does", "usage" end
-  if topic ~= name then return nil, ("%s is a partition of '%s', not of '%s'"):format(path, topic, name), "usage" end
+  if not topic then fail("usage", "%s: the name of a partition directory must end in its number, as %s-0 does", path, name) end
+  if topic ~= name then fail("usage", "%s is a partition of '%s', not of '%s'", path, topic, name) end
   local_api.bind()
-  local partition, message, code = core.open_partition(path)
-  if not partition then return nil, message, code end
-  return setmetatable({ partition = partition, number = tonumber(number), name = name, where = path }, Bare)
+  return setmetatable({ partition = must(core.open_partition(path)), number = tonumber(number), name = name, where = path }, Bare)
 end
 
 -- --------------------------------------------------------------------------------------------------------------------------- opening
@@ -198,15 +187,12 @@ end
 function ends.source(path, name, config)
   if not address.is_cluster(path) and not exists(path .. "/sediment.topics") then
     if exists(path) then return open_folder(path, name) end
-    return nil, path .. ": not a store or a partition directory", "not_found"
+    fail("not_found", "%s: not a store or a partition directory", path)
   end
-  local store, message, code = open_store(path, true, false, config)
-  if not store then return nil, message, code end
-  local topic
-  topic, message, code = store:topic(name)
-  if topic then return stored(store, topic, name, path) end
-  store:close()
-  return nil, message, code
+  local store = must(open_store(path, true, false, config))
+  local topic, message, code = store:topic(name)
+  if not topic then store:close() end
+  return stored(store, must(topic, message, code), name, path)
 end
 
 -- What of the source's configs the target can have; the others are told.
@@ -232,53 +218,43 @@ end
 
 -- `wants.mirrored`: all of the source's configs, for a mirror; `wants.is_shared`: it has a source id.
 local function make_topic(store, name, source, path, wants)
-  local own, message, code = source:configs()
-  local count
-  if own then count, message, code = source:count() end
-  if not count then return nil, message, code end
+  local own, count = source:configs(), source:count()
   local heir = { own = own, source = wants.mirrored, is_shared = wants.is_shared, is_cluster = address.is_cluster(path) }
   heir.is_mirror = wants.mirrored ~= nil
-  if source.is_cluster and not heir.source then
-    heir.source, message, code = source.topic:config()
-    if not heir.source then return nil, message, code end
-  end
+  if source.is_cluster and not heir.source then heir.source = must(source.topic:config()) end
   local function define(keeps_limits, tell)
     local given = fitting(inheritance.configs(heir, keeps_limits), source, store, path, tell)
     given.partitions, given.replication = count, wants.replication
     for config, value in pairs(wants.configs or {}) do given[cluster_configs.canonical((tostring(config):gsub("_", ".")))] = value end
     return define_topic(store, path, name, given)
   end
-  if not (heir.is_mirror and heir.is_cluster) then return define(false, wants.tell) end
+  if not (heir.is_mirror and heir.is_cluster) then return must(define(false, wants.tell)) end
   -- A provider may cap the size of records, and Kafka before 3.6 has other configs for timestamps. An invalid config is raised.
   local ok, topic, why, what = pcall(define, false, wants.tell)
-  if ok and what ~= "policy" then return topic, why, what end
+  if ok and what ~= "policy" then return must(topic, why, what) end
   why = ok and why or check.bare(tostring(topic))
-  topic, message, code = define(true, function() end)
-  if topic then wants.tell_limits(why) end
-  return topic, message, code
+  topic = must(define(true, function() end))
+  wants.tell_limits(why)
+  return topic
 end
 
 -- A record goes to the partition of its number. A topic that holds a copy grows with its source (init.lua).
 local function check_count(store, topic, source, name)
-  local has, message, code = topic:partitions()
-  local wants
-  if has then wants, message, code = source:count() end
-  if not wants then return nil, message, code end
-  if has >= wants then return true end
+  local has, wants = must(topic:partitions()), source:count()
+  if has >= wants then return end
   local journal = store:group("sediment-copy." .. name)
-  if journal and journal.offsets[name] then return true end
-  return nil, ("topic '%s' of the target has %d partitions, the source has %d: records must keep their partition numbers"):format(
-    name, has, wants), "policy"
+  if journal and journal.offsets[name] then return end
+  local fewer = "topic '%s' of the target has %d partitions, the source has %d: records must keep their partition numbers"
+  fail("policy", fewer, name, has, wants)
 end
 
 -- A topic that is there already is not to be less safe than was asked for. Of a cluster alone: no other has replicas.
 local function check_replicas(topic, name, wants)
-  if not wants then return true end
-  local has, message, code = require "sediment.kafka.core".replicas(topic)
-  if not has then return nil, message, code end
-  if has >= wants then return true end
+  if not wants then return end
+  local has = must(require "sediment.kafka.core".replicas(topic))
+  if has >= wants then return end
   local fewer = "topic '%s' of the target already has %s, not %d: change that with kafka-reassign-partitions, or omit --replication"
-  return nil, fewer:format(name, numbers.count(has, "replica"), wants), "policy"
+  fail("policy", fewer, name, numbers.count(has, "replica"), wants)
 end
 
 -- With what journal.lua knows of it: the time after which a member that was killed is missed.
@@ -309,24 +285,27 @@ local function without_zero(source, tell)
   end
 end
 
+local function open_target(store, path, name, source, wants)
+  local topic, message, code = store:topic(name)
+  topic = code == "unknown_topic" and make_topic(store, name, source, path, wants) or must(topic, message, code)
+  check_count(store, topic, source, name)
+  check_replicas(topic, name, wants.replication)
+  return topic
+end
+
 --- TARGET, whose topic is made when it is missing, as the source's is. `wants`: tell(config, value), which hears what it cannot have of
 --- that; tell_zero(), which hears of a record whose time it cannot have; waits(group, ms), which hears what is waited for; replication, how
 --- many replicas it has; config, of its client.
 function ends.target(path, name, source, wants)
-  local store, message, code = open_store(path, false, true, wants.config)
-  if not store then return nil, message, code end
-  local topic, done
-  topic, message, code = store:topic(name)
-  if code == "unknown_topic" then topic, message, code = make_topic(store, name, source, path, wants) end
-  if topic then done, message, code = check_count(store, topic, source, name) end
-  if done then done, message, code = check_replicas(topic, name, wants.replication) end
-  if done and address.is_cluster(path) then
+  local store = must(open_store(path, false, true, wants.config))
+  local topic, message, code = errors.catch(open_target, store, path, name, source, wants)
+  if not topic then store:close() end
+  must(topic, message, code)
+  if address.is_cluster(path) then
     without_zero(source, wants.tell_zero)
     require "sediment.kafka.core".never_resend(store)
   end
-  if done then return writable(stored(store, topic, name, path), wants) end
-  store:close()
-  return nil, message, code
+  return writable(stored(store, topic, name, path), wants)
 end
 
 ends.stored, ends.make_topic, ends.check_replicas, ends.without_zero = stored, make_topic, check_replicas, without_zero

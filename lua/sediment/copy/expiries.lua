@@ -1,6 +1,5 @@
 -- Tells the tombstones that a local topic has appended for expired keys from other deletions. They
 -- have no mark, but their timestamp is the deadline of an earlier value.
--- Failures are raised as error objects.
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
 local record_size = require "sediment.topic.record_size"
@@ -47,7 +46,7 @@ function expiries.classify(log, p, tombstones, pace)
     by_key[tombstone.key], deadlines[tombstone.key] = by_key[tombstone.key] or {}, {}
     table.insert(by_key[tombstone.key], tombstone)
   end
-  for q = 0, tombstones[1] and must(log:count()) - 1 or -1 do
+  for q = 0, tombstones[1] and log:count() - 1 or -1 do
     for offset, key, value, timestamp, headers in log.topic:records { partition = q } do
       if pace then pace(record_size(key, value, headers)) end
       local its = by_key[key]

@@ -1,6 +1,7 @@
 -- Consumer groups whose commits are carried over with a topic.
 local call = require "sediment.admin.call"
 local compare = require "sediment.copy.compare"
+local errors = require "sediment.base.errors"
 local numbers = require "sediment.base.numbers"
 local group_status = require "sediment.admin.group_status"
 local queue_group = require "sediment.queue.group"
@@ -8,37 +9,32 @@ local queues = require "sediment.admin.queues"
 
 local groups = {}
 
+local fail, must = errors.fail, errors.must
+
 local HAS_TASKS = "group '%s' is a queue with unfinished tasks, which its offsets have passed: finish them, or use backup"
 
 local function without_members(store, name, where)
   local known, message, code = group_status.of(store, name)
   if code == "not_found" then return { members = 0, offsets = {} } end
-  if not known then return nil, message, code end
-  if known.members == 0 then return known end
-  return nil, ("group '%s' has %s in %s: stop them before copying its offsets"):format(
-    name, numbers.count(known.members, "member"), where), "busy"
+  if must(known, message, code).members == 0 then return known end
+  fail("busy", "group '%s' has %s in %s: stop them before copying its offsets", name, numbers.count(known.members, "member"), where)
 end
 
---- What each of these groups has committed of an end's topic: { name = { [p] = commit } }. nil, message, code; `busy`: one has members.
+--- What each of these groups has committed of an end's topic: { name = { [p] = commit } }. Fails with `busy` if one has members.
 function groups.look(names, at)
   local found = {}
-  for _, name in ipairs(names) do
-    local known, message, code = without_members(at.store, name, at.where)
-    if not known then return nil, message, code end
-    found[name] = known.offsets[at.name] or {}
-  end
+  for _, name in ipairs(names) do found[name] = without_members(at.store, name, at.where).offsets[at.name] or {} end
   return found
 end
 
 --- The same of the source, whose groups are to have committed something.
 function groups.to_carry(names, source)
-  local found, message, code = groups.look(names, source)
-  if not found then return nil, message, code end
+  local found = groups.look(names, source)
   for _, name in ipairs(names) do
     local stats = queues.stats(source.store, source.name, name)[1]
-    if stats and (stats.error or stats.pending + stats.delayed > 0) then return nil, HAS_TASKS:format(name), "busy" end
+    if stats and (stats.error or stats.pending + stats.delayed > 0) then fail("busy", HAS_TASKS, name) end
     if stats then found[name] = queues.cursors(source.store, stats) end
-    if not next(found[name]) then return nil, ("group '%s' has no committed offsets for '%s'"):format(name, source.name), "not_found" end
+    if not next(found[name]) then fail("not_found", "group '%s' has no committed offsets for '%s'", name, source.name) end
   end
   return found
 end
@@ -52,8 +48,7 @@ local function translated(commits, had, partitions)
   for _, partition in ipairs(partitions) do
     local commit = commits[partition.p]
     if commit then
-      local at, message, code = compare.translate(partition, commit.offset)
-      if not at then return nil, message, code end
+      local at = compare.translate(partition, commit.offset)
       local kept = is_ahead(had[partition.p], at, partition) and had[partition.p].offset or nil
       list[#list + 1] = { partition.p, commit.offset, at, kept }
       if not kept then what[partition.p] = { offset = at, metadata = commit.metadata } end
@@ -63,30 +58,27 @@ local function translated(commits, had, partitions)
 end
 
 local function commit(target, name, what)
-  if next(what) == nil then return true end
-  local consumer, message, code = target.store:consumer { group = name, topics = { target.name } }
-  if not consumer then return nil, message, code end
-  local done
-  done, message, code = consumer:commit({ [target.name] = what }, { sync = true })
+  if next(what) == nil then return end
+  local consumer = must(target.store:consumer { group = name, topics = { target.name } })
+  local done, message, code = consumer:commit({ [target.name] = what }, { sync = true })
   local closed, why, because = consumer:close()
-  if not done then return nil, message, code end
-  return closed, why, because
+  must(done, message, code)
+  must(closed, why, because)
+end
+
+local function carry_one(name, commits, had, target, partitions)
+  local list, what = translated(commits, had, partitions)
+  commit(target, name, what)
+  return list
 end
 
 --- Commits them for the target: a list of { partition, offset of the source, offset of the target, the commit there if that was further on
---- and is kept } for each name. nil, message, code.
+--- and is kept } for each name.
 function groups.carry(names, source, target, partitions)
-  local found, message, code = groups.to_carry(names, source)
-  local had
-  if found then had, message, code = groups.look(names, target) end
-  if not had then return nil, message, code end
-  local carried = {}
+  local found, had, carried = groups.to_carry(names, source), groups.look(names, target), {}
   for _, name in ipairs(names) do
-    local list, what, why = translated(found[name], had[name], partitions)
-    if not list then return nil, ("group '%s': %s"):format(name, what), why end
-    local done
-    done, message, code = commit(target, name, what)
-    if not done then return nil, ("group '%s': %s"):format(name, message), code end
+    local list, message, code = errors.catch(carry_one, name, found[name], had[name], target, partitions)
+    if not list then fail(code, "group '%s': %s", name, message) end
     if call.is_local(target.store) and queues.list(source.store, source.name, name)[1] then
       queue_group.set_hold(target.store, target.topic, name, true)
     end

@@ -4,7 +4,10 @@
 -- by kill -9 as well, the end of the target's log tells how many of them have arrived, and the next run goes on behind the last one:
 -- nothing is left out, nothing is there twice, whatever is cleaned meanwhile on either side. And two copies to one topic meet in the group.
 local core = require "sediment.core"
+local errors = require "sediment.base.errors"
 local numbers = require "sediment.base.numbers"
+
+local fail, must = errors.fail, errors.must
 
 local Journal = {}
 Journal.__index = Journal
@@ -68,11 +71,10 @@ Journal.decode = decode
 local LOOK_MS = 200
 local SETTLE_MS = 4000                    -- in which a cluster has noticed and divided, beyond the time of a session
 
--- True when those that count() has told are so many; `busy` when there are others.
-local function only(expected, group, members, message, code)
-  if not members then return nil, message, code end
-  if members == expected then return true end
-  return nil, ("another process is copying to the topic now: group '%s' has %s"):format(group, numbers.count(members, "member")), "busy"
+-- Fails with `busy` unless the group has the expected number of members.
+local function only(expected, group, members)
+  if members == expected then return end
+  fail("busy", "another process is copying to the topic now: group '%s' has %s", group, numbers.count(members, "member"))
 end
 
 -- How many members the group has; on a cluster asked for until that satisfies `enough`, a signal comes or the time is over.
@@ -80,8 +82,7 @@ local function count(target, group, enough)
   local until_ms = core.monotonic_ms() + (target.is_cluster and target.session_ms + SETTLE_MS or 0)
   while true do
     local known, message, code = target.store:group(group)
-    local members = known and known.members or code == "not_found" and 0
-    if not members then return nil, message, code end
+    local members = code == "not_found" and 0 or must(known, message, code).members
     if enough(members) or core.monotonic_ms() >= until_ms or core.caught_signal() then return members end
     require "sediment.kafka.core".idle(target.store, LOOK_MS)
   end
@@ -89,9 +90,9 @@ end
 
 -- Joining a cluster's group would take partitions from whoever has them. A member that was killed is one until its session is over.
 local function nobody(target, group)
-  if not target.is_cluster then return true end
+  if not target.is_cluster then return end
   local said = false
-  return only(0, group, count(target, group, function(n)
+  only(0, group, count(target, group, function(n)
     if n > 0 and not said then target.waits(group, target.session_ms) end
     said = said or n > 0
     return n == 0
@@ -100,10 +101,8 @@ end
 
 -- Of several that have joined at the same moment the one that is given the first partition stays, until it has all of them.
 local function alone(target, consumer, group)
-  local total, message, code = 0, nil, nil
-  if target.is_cluster then total, message, code = target:count() end
-  if not total then return nil, message, code end
-  return only(1, group, count(target, group, function(n)
+  local total = target.is_cluster and target:count() or 0
+  only(1, group, count(target, group, function(n)
     local held = consumer:assignment()
     local mine = held and held[target.name] or {}
     return n == 1 and #mine == total or n > 1 and mine[1] ~= 0
@@ -112,54 +111,45 @@ end
 
 -- On a cluster a member is given records ahead of its polls; this one never polls.
 local function pause_all(consumer)
-  local held, message, code = consumer:assignment()
-  if not held then return nil, message, code end
-  for topic, partitions in pairs(held) do
-    for _, p in ipairs(partitions) do
-      local done
-      done, message, code = consumer:pause(topic, p)
-      if not done then return nil, message, code end
-    end
+  for topic, partitions in pairs(must(consumer:assignment())) do
+    for _, p in ipairs(partitions) do must(consumer:pause(topic, p)) end
   end
-  return true
 end
 
---- Of a topic of a store, `target`. nil, message, `busy`: another copy has it.
+--- Of a topic of a store, `target`. Fails with `busy` if another copy has it.
 function Journal.open(target)
-  local self = setmetatable({ topic = target.name, group = "sediment-copy." .. target.name }, Journal)
-  local done, message, code = nobody(target, self.group)
-  if done then self.consumer, message, code = target.store:consumer { group = self.group, topics = { target.name } } end
-  if not self.consumer then return nil, message, code end
-  done, message, code = alone(target, self.consumer, self.group)
-  if done then done, message, code = pause_all(self.consumer) end
-  if done then return self end
-  self.consumer:close()
-  return nil, message, code
+  local group = "sediment-copy." .. target.name
+  nobody(target, group)
+  local consumer = must(target.store:consumer { group = group, topics = { target.name } })
+  local ok, failure = pcall(function()
+    alone(target, consumer, group)
+    pause_all(consumer)
+  end)
+  if ok then return setmetatable({ topic = target.name, group = group, consumer = consumer }, Journal) end
+  consumer:close()
+  error(failure, 0)
 end
 
 --- What it has of a partition: { topic = the source's name, first = where the source began, base = where the target did, count = how many
 --- records are copied, digest = of those, from = the source's offset and at = the target's where it goes on, runs = what is to be copied
 --- next, after = the digest with those, times = whether the digest tells of timestamps, id = the source's topic id, last = the
 --- digest of the last copied record, checked = the source's offset before which no deletion was missed, deleted = how many tombstones were
---- added for missed ones, deleting = how many are to be added next }; nil alone: nothing. nil, message, code.
+--- added for missed ones, deleting = how many are to be added next }, or nil.
 function Journal:read(p)
   local at, metadata, code = self.consumer:committed(self.topic, p)
-  if not at then return nil, metadata, code end
-  local state = decode(at, metadata or "")
-  if state then return state end
-  return nil, ("group '%s': its commit for partition %d was not written by sediment copy"):format(self.group, p), "invalid_record"
+  if not must(at, metadata, code) then return nil end
+  return decode(at, metadata or "")
+    or fail("invalid_record", "group '%s': its commit for partition %d was not written by sediment copy", self.group, p)
 end
 
 --- Durable when it returns, as is all that the target had before.
 function Journal:write(p, state)
   -- A member of a cluster's group takes part in it from inside its calls.
-  local held, message, code = self.consumer:assignment()
-  if not held then return nil, message, code end
+  must(self.consumer:assignment())
   local what = { [self.topic] = { [p] = { offset = state.at, metadata = encode(state) } } }
-  local done
-  done, message, code = self.consumer:commit(what, { sync = true })
+  local done, message, code = self.consumer:commit(what, { sync = true })
   if code == "fenced" then message = "the cluster was unreachable for too long, or another process has begun to copy: " .. message end
-  return done, message, code
+  return must(done, message, code)
 end
 
 function Journal:close() return self.consumer:close() end

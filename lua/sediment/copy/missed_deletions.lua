@@ -1,5 +1,4 @@
 -- Finds the keys whose tombstones compaction removed from the source before they were copied.
--- Failures are raised as error objects.
 local call = require "sediment.admin.call"
 local differences = require "sediment.copy.compare.keys"
 local equality = require "sediment.copy.compare.ranges"
@@ -19,7 +18,7 @@ local function are_possible(partition)
   if floor then return floor >= state.checked end
   if source.store then return source:may_compact(p) end
   -- A broker's directory does not reveal its policy, so retention could be the cause.
-  return must(source:earliest(p)) <= state.first
+  return source:earliest(p) <= state.first
 end
 
 --- The target may be meant to keep what the source's retention has deleted.
@@ -40,7 +39,7 @@ function deletions.missed(partition)
   if source.digest == partition.state.digest then return {} end
   local limit = source.trimmed and expired_before(partition) or -math.huge
   local timestamp =
-    differences.tombstone_time(partition.config, must(partition.source:count()), os.time() * 1000)
+    differences.tombstone_time(partition.config, partition.source:count(), os.time() * 1000)
   local found, tombstones = equality.differences(partition).only_target, {}
   for _, key in ipairs(call.sorted_keys(found)) do
     if found[key] >= limit or found[key] < 0 then

@@ -1,4 +1,4 @@
--- Copying one partition. What it has come to is `state` (journal.lua); all methods answer nil, message, code when they fail.
+-- Copying one partition. What it has come to is `state` (journal.lua).
 local core = require "sediment.core"
 local crash_points = require "sediment.base.crash_points"
 local batches = require "sediment.copy.batches"
@@ -9,6 +9,8 @@ local expired = require "sediment.copy.target_expiries"
 local identity = require "sediment.copy.source_check"
 local Journal = require "sediment.copy.journal"
 local reader = require "sediment.copy.reader"
+
+local fail, must = errors.fail, errors.must
 
 local Partition = {}
 Partition.__index = Partition
@@ -34,19 +36,14 @@ local NOT_EMPTY = "partition %d of '%s' in the target has records that were not 
   "If an earlier copy wrote them, its progress in group '%s' has expired or was deleted"
 
 local function begin_anew(self)
-  local start, message, code = self.target:earliest(self.p)
-  local log_end, first
-  if start then log_end, message, code = self.target:latest(self.p) end
-  if log_end then first, message, code = self.source:earliest(self.p) end
-  if not first then return nil, message, code end
+  local start, log_end, first = self.target:earliest(self.p), self.target:latest(self.p), self.source:earliest(self.p)
   if start ~= log_end then
     self.has_foreign = true
-    return nil, NOT_EMPTY:format(self.p, self.target.name, self.journal.group), "exists"
+    fail("exists", NOT_EMPTY, self.p, self.target.name, self.journal.group)
   end
   self.state = { topic = self.source.name, first = first, base = log_end, from = first, at = log_end, count = 0, digest = ("0"):rep(16),
                  times = self.times, runs = {}, deleted = 0, checked = math.max(first, (self.source:purge_floor(self.p) or -1) + 1) }
   self.is_new = true
-  return true
 end
 
 local function length(runs)
@@ -62,12 +59,12 @@ local SOMEBODY = ": another producer writes to it; delete the topic and copy aga
 
 local function foreign(self, log_end)
   if log_end < self.state.at then
-    return nil, ("partition %d of '%s' in the target ends at offset %.0f, the copy at %.0f: it has lost records"):format(
-      self.p, self.target.name, log_end, self.state.at), "exists"
+    fail("exists", "partition %d of '%s' in the target ends at offset %.0f, the copy at %.0f: it has lost records",
+      self.p, self.target.name, log_end, self.state.at)
   end
   self.has_foreign = true
-  return nil, ("partition %d of '%s' in the target has records up to offset %.0f that were not copied there"):format(
-    self.p, self.target.name, log_end) .. SOMEBODY, "exists"
+  fail("exists", "partition %d of '%s' in the target has records up to offset %.0f that were not copied there" .. SOMEBODY,
+    self.p, self.target.name, log_end)
 end
 
 -- The last record of the target at or above an offset; nil alone: none.
@@ -88,8 +85,7 @@ local function arrived(self, log_end)
     return n
   end
   local most = announced(s)
-  local start, message, code = self.target:earliest(self.p)
-  if not start then return nil, message, code end
+  local start = self.target:earliest(self.p)
   if self.target.is_cluster or log_end == s.at or (start == log_end and log_end <= s.at + most) then return log_end - s.at end
   local last = last_record(self, math.max(s.at, start), log_end)
   return last and last + 1 - s.at or 0
@@ -140,80 +136,62 @@ end
 
 local function check_source(self)
   local from = self.state.from
-  local start, message, code = self.source:earliest(self.p)
-  local log_end
-  if start then log_end, message, code = self.source:latest(self.p, from) end
-  if not log_end then return nil, message, code end
+  local start, log_end = self.source:earliest(self.p), self.source:latest(self.p, from)
   if start > from then
-    return nil, ("%s: it is copied up to offset %.0f, but the source now starts at %.0f: the records in between are lost"):format(
-      named(self), from, start), "offset_out_of_range"
+    fail("offset_out_of_range", "%s: it is copied up to offset %.0f, but the source now starts at %.0f: the records in between are lost",
+      named(self), from, start)
   end
   if log_end < from then
-    return nil, ("%s: it is copied up to offset %.0f, but the source ends at %.0f: the source was replaced or truncated"):format(
-      named(self), from, log_end), "offset_out_of_range"
+    fail("offset_out_of_range", "%s: it is copied up to offset %.0f, but the source ends at %.0f: the source was replaced or truncated",
+      named(self), from, log_end)
   end
-  return true
 end
 
 -- Where the target ends, and how many have arrived of those that were to be copied next.
 local function count_arrived(self)
   local s = self.state
-  local log_end, message, code = self.target:settled(self.p, s.at, s.at + announced(s))
-  local n
-  if log_end then n, message, code = arrived(self, log_end) end
-  if not n then return nil, message, code end
-  return log_end, n
+  local log_end = self.target:settled(self.p, s.at, s.at + announced(s))
+  return log_end, arrived(self, log_end)
 end
 
 local LOOKS, LOOK_MS = 12, 500            -- how often, and how long, a cluster is asked for what was noted last
 
 -- What the journal has, and where the target ends; how many have arrived. A broker that has just come back may answer with what was noted
 -- before the last time. Then there is more than that tells of, since what comes next is noted when all before has arrived, and the broker
--- is asked again; if all of it is there, and no more, both say the same. false: nothing was noted. nil, message, code.
+-- is asked again; if all of it is there, and no more, both say the same. Returns nil if nothing was noted.
 local function look(self)
-  local log_end, n, code
+  local log_end, n
   for i = 1, self.target.is_cluster and LOOKS or 1 do
     if i > 1 then self.target.topic:wait(log_end, LOOK_MS, self.p) end
-    self.state, n, code = self.journal:read(self.p)
-    if not self.state and n then return nil, n, code end
-    if self.state then log_end, n, code = count_arrived(self) else log_end, n, code = self.target:latest(self.p) end
-    if not log_end then return nil, n, code end
+    self.state = self.journal:read(self.p)
+    if self.state then log_end, n = count_arrived(self) else log_end = self.target:latest(self.p) end
     if self.state and n <= announced(self.state) or log_end == 0 then break end
   end
-  return self.state and log_end or false, n
+  return self.state and log_end, n
 end
 
 local function go_on(self, log_end, n)
   local s = self.state
-  if s.topic ~= self.source.name then
-    return nil, ("topic '%s' of the target holds a copy of '%s'"):format(self.target.name, s.topic), "exists"
-  end
+  if s.topic ~= self.source.name then fail("exists", "topic '%s' of the target holds a copy of '%s'", self.target.name, s.topic) end
   if s.times ~= self.times then
-    return nil, ("topic '%s' of the target: message.timestamp.type was changed since the copy began"):format(self.target.name), "policy"
+    fail("policy", "topic '%s' of the target: message.timestamp.type was changed since the copy began", self.target.name)
   end
-  if n > announced(s) or n < 0 then return foreign(self, log_end) end
+  if n > announced(s) or n < 0 then foreign(self, log_end) end
   advance(self, n)
   s.at = log_end
   if s.count == 0 and s.id and s.id ~= self.source:id() then return begin_anew(self) end
-  local done, message, code = check_source(self)
-  if done then identity.check(self) end
-  return done, message, code
-end
-
-local function begin(self)
-  local log_end, message, code = look(self)
-  if log_end == nil then return nil, message, code end
-  local done
-  if log_end then done, message, code = go_on(self, log_end, message) else done, message, code = begin_anew(self) end
-  if not done then return nil, message, code end
-  self.log_end, message, code = self.source:latest(self.p, self.state.from)
-  self.position, self.state.id = self.state.from, self.source:id()
-  self.state.origin = self.source:origin()
-  return self.log_end and true, message, code
+  check_source(self)
+  identity.check(self)
 end
 
 --- Finds out where it goes on, and that it can. It ends where the source ends now.
-function Partition:begin() return errors.catch(begin, self) end
+function Partition:begin()
+  local log_end, n = look(self)
+  if log_end then go_on(self, log_end, n) else begin_anew(self) end
+  self.log_end = self.source:latest(self.p, self.state.from)
+  self.position, self.state.id = self.state.from, self.source:id()
+  self.state.origin = self.source:origin()
+end
 
 --- How many offsets are ahead.
 function Partition:lag() return math.max(0, self.log_end - self.position) end
@@ -270,25 +248,23 @@ local function read_chunk(self)
   self.read = nil
   note_offsets(self, chunk)
   if chunk.count > 0 then return chunk end
-  return nil, named(self) .. ": " .. message, code
+  fail(code, "%s: %s", named(self), message)
 end
 
 -- Retention may pass a copy that is slower; then some of what was to be read is not there any more, and the gap says nothing of why.
 local function check_gaps(self, chunk)
-  local start, message, code = self.source:earliest(self.p)
-  if not start then return nil, message, code end
-  local first = chunk.runs[1]
+  local start, first = self.source:earliest(self.p), chunk.runs[1]
   local end_of_it = first and first[1] == self.state.from and first[1] + first[2] or self.state.from
-  if start <= end_of_it then return true end
-  return nil, ("%s: the source has deleted records up to offset %.0f, but only those up to %.0f are copied"):format(
-    named(self), start, end_of_it), "offset_out_of_range"
+  if start <= end_of_it then return end
+  fail("offset_out_of_range", "%s: the source has deleted records up to offset %.0f, but only those up to %.0f are copied",
+    named(self), start, end_of_it)
 end
 
 -- -------------------------------------------------------------------------------------------------------------------------- appending
 
 local function unexpected(self, first)
-  return nil, ("partition %d of '%s' in the target: a record was written at the unexpected offset %.0f"):format(
-    self.p, self.target.name, first) .. SOMEBODY, "exists"
+  fail("exists", "partition %d of '%s' in the target: a record was written at the unexpected offset %.0f" .. SOMEBODY,
+    self.p, self.target.name, first)
 end
 
 -- Whether the record with this index may be at that offset of the target: it may have appended tombstones of its own.
@@ -319,9 +295,8 @@ local function append_one(self, i)
     local options = { partition = self.p, timestamp = record.timestamp, headers = record.headers }
     first, message, code = self.target.topic:append(record.key, record.value, options)
   end
-  if not first then return nil, ("%s@%.0f cannot be copied: %s"):format(named(self), buffer:offset(i), message), code end
-  if not is_in_place(self, i, first) then return unexpected(self, first) end
-  return true
+  if not first then fail(code, "%s@%.0f cannot be copied: %s", named(self), buffer:offset(i), message) end
+  if not is_in_place(self, i, first) then unexpected(self, first) end
 end
 
 local IN_PART = "partition %d of '%s' in the target rejected some records and accepted others; its configs may have changed, " ..
@@ -329,24 +304,17 @@ local IN_PART = "partition %d of '%s' in the target rejected some records and ac
 
 -- A batch that was refused, one record after the other: those before the one that is the reason are copied, and it is named.
 local function append_each(self, from, to)
-  local log_end, message, code = self.target:latest(self.p, self.state.at + from - 1)
-  if not log_end then return nil, message, code end
-  if not is_in_place(self, from, log_end) then return nil, IN_PART:format(self.p, self.target.name), "exists" end
-  for i = from, to do
-    local done
-    done, message, code = append_one(self, i)
-    if not done then return nil, message, code end
-  end
-  return true
+  local log_end = self.target:latest(self.p, self.state.at + from - 1)
+  if not is_in_place(self, from, log_end) then fail("exists", IN_PART, self.p, self.target.name) end
+  for i = from, to do append_one(self, i) end
 end
 
 local function append_batch(self, from, to, records)
   local first, last, code = send(self, from, to, records, true)
   if not first and PICKY[code] then return append_each(self, from, to) end
-  if not first then return nil, named(self) .. ": " .. last, code end
-  if not is_in_place(self, from, first) then return unexpected(self, first) end
-  if last ~= first + to - from then return unexpected(self, last) end
-  return true
+  if not first then fail(code, "%s: %s", named(self), last) end
+  if not is_in_place(self, from, first) then unexpected(self, first) end
+  if last ~= first + to - from then unexpected(self, last) end
 end
 
 local TRIES = 5                           -- in a row without a record that arrives
@@ -355,9 +323,8 @@ local TRIES = 5                           -- in a row without a record that arri
 -- the end of the log tells the last of a batch that has arrived.
 local function last_arrived(self, from, to)
   local at = self.state.at
-  local log_end, message, code = self.target:settled(self.p, at + from - 1, at + to)
-  if not log_end then return nil, message, code end
-  if log_end < at + from - 1 or log_end > at + to then return unexpected(self, log_end) end
+  local log_end = self.target:settled(self.p, at + from - 1, at + to)
+  if log_end < at + from - 1 or log_end > at + to then unexpected(self, log_end) end
   return log_end - at
 end
 
@@ -366,44 +333,37 @@ local function append_all(self, chunk)
   while from <= chunk.count do
     crash_points.reach "copy.batch"
     local to, records = batches.last(buffer, from, self.config, self.target.is_cluster)
-    local done, message, code = append_batch(self, from, to, records)
+    local _, message, code = errors.catch(append_batch, self, from, to, records)
     if code == "unavailable" and tries < TRIES then
-      to, message, code = last_arrived(self, from, to)
-      done = to
+      to = last_arrived(self, from, to)
+    elseif code then
+      fail(code, message)
     end
-    if not done then return nil, message, code end
     appended = appended + 1
     -- The disk works while the rest is appended and the next chunk is read.
     local flushes = not self.target.is_cluster and (appended % FLUSH_BATCHES == 0 or to == chunk.count)
     if flushes then core.flush_begin(self.target.topic, self.p) end
     from, tries = to + 1, to < from and tries + 1 or 0
   end
-  return true
 end
 
 -- The journal must not get ahead of what is durable in the target.
 local function write_journal(self)
-  local done, message, code = self.target.topic:flush(self.p)
-  if not done then return nil, message, code end
-  return self.journal:write(self.p, self.state)
+  must(self.target.topic:flush(self.p))
+  self.journal:write(self.p, self.state)
 end
 
 local function copy_chunk(self, chunk)
-  if self.before_write then
-    local ready, message, code = self.before_write(buffer)
-    if not ready then return nil, message, code end
-  end
+  if self.before_write then must(self.before_write(buffer)) end
   local s = self.state
   s.runs = chunk.runs
   compression.choose(buffer, self.source_config, self.source.is_cluster)
   s.after = s.digest == "unknown" and s.digest or core.digest(s.digest, buffer, self.times)
-  local done, message, code = write_journal(self)
-  if done then done, message, code = append_all(self, chunk) end
-  if not done then return nil, message, code end
+  write_journal(self)
+  append_all(self, chunk)
   if not self.target.is_cluster then self.chunk_records = 2 * math.max(chunk.count, CHUNK_RECORDS) end
   advance(self, chunk.count)
   s.last = core.digest("", { buffer:record(chunk.count) }, self.times)
-  return buffer
 end
 
 -- Appends tombstones for the deletions that the copy has missed, announced in the journal like other records.
@@ -415,24 +375,21 @@ local function delete_missed(self)
       buffer:add(s.from, missed[i].key, nil, missed[i].timestamp)
     end
     s.deleting = #buffer
-    errors.must(write_journal(self))
-    errors.must(append_all(self, { count = #buffer }))
+    write_journal(self)
+    append_all(self, { count = #buffer })
     advance(self, #buffer)
   end
   buffer:clear()
   s.checked, self.missed = math.max(s.checked, s.from), #missed
-  return write_journal(self)
+  write_journal(self)
 end
 
 --- Copies the next records. Returns them in a record buffer, which is empty at the end and valid until the next call.
 function Partition:step()
-  local chunk, message, code = read_chunk(self)
-  local done
-  if chunk then done, message, code = check_gaps(self, chunk) end
-  if not done then return nil, message, code end
-  if chunk.count > 0 then return copy_chunk(self, chunk) end
-  done, message, code = errors.catch(delete_missed, self)
-  return done and buffer, message, code
+  local chunk = read_chunk(self)
+  check_gaps(self, chunk)
+  if chunk.count > 0 then copy_chunk(self, chunk) else delete_missed(self) end
+  return buffer
 end
 
 return Partition

@@ -1,5 +1,4 @@
--- Reads one partition of either end of a copy or a mirror (ends.lua). Failures are raised as error
--- objects.
+-- Reads one partition of either end of a copy or a mirror (ends.lua).
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
 local remote = require "sediment.local.remote"
@@ -92,7 +91,7 @@ end
 ---@param times boolean whether its timestamp counts
 ---@return string?
 function reader.digest_at(log, p, offset, times)
-  if offset < must(log:earliest(p)) then return nil end
+  if offset < log:earliest(p) then return nil end
   local digest
   for _, key, value, timestamp, headers in log:records(p, offset, offset + 1) do
     local record = { key = key, value = value, timestamp = timestamp, headers = headers }

@@ -1,13 +1,11 @@
 -- Whether the source of a resumed copy is the one that it began with. A topic id alone cannot say:
 -- librdkafka does not report it, a restored backup keeps it, and an import changes it. So the last
--- copied record must still be at its offset. Failures are raised as error objects.
+-- copied record must still be at its offset.
 local equality = require "sediment.copy.compare.ranges"
 local errors = require "sediment.base.errors"
 local reader = require "sediment.copy.reader"
 
 local identity = {}
-
-local must = errors.must
 
 --- Returns the reason if the source is another one.
 ---@param partition table
@@ -18,7 +16,7 @@ local function mismatch(partition)
   local other_id = id and state.id and id ~= state.id
   local last = reader.digest_at(source, p, state.from - 1, partition.times)
   if not last and other_id then return "it has another topic id" end
-  if not last and must(source:earliest(p)) >= state.from then
+  if not last and source:earliest(p) >= state.from then
     local origin = source:origin()
     if not origin or origin == state.origin then return nil end
     return ("it is a backup that no longer has offset %.0f"):format(state.from - 1)

@@ -1,10 +1,7 @@
 -- The tombstones that a local target appends for its own expired keys, between the records of a
--- copy or after them. They count in `state.deleted`. Failures are raised as error objects.
+-- copy or after them. They count in `state.deleted`.
 local core = require "sediment.core"
-local errors = require "sediment.base.errors"
 local expiries = require "sediment.copy.expiries"
-
-local must = errors.must
 
 local expired = {}
 
@@ -16,7 +13,7 @@ end
 
 local function each_record(partition, from, to)
   local target, p = partition.target, partition.p
-  return target:records(p, math.min(to, math.max(from, must(target:earliest(p)))), to)
+  return target:records(p, math.min(to, math.max(from, target:earliest(p))), to)
 end
 
 local function are_expiries(partition, tombstones)
@@ -49,7 +46,7 @@ end
 -- The digests of the source's tombstones among the announced records, by their number.
 local function announced_tombstones(partition)
   local source, p, digests, before = partition.source, partition.p, {}, 0
-  local start = must(source:earliest(p))
+  local start = source:earliest(p)
   for _, run in ipairs(partition.state.runs) do
     local to = run[1] + run[2]
     if to > start then

@@ -1,10 +1,6 @@
 -- One record that a mirror has written to a shared topic of a cluster, with its exact offset. It
 -- shows that the topic was deleted even if other sources have filled it again beyond that offset.
--- Failures are raised as error objects.
 local core = require "sediment.core"
-local errors = require "sediment.base.errors"
-
-local must = errors.must
 
 local landmark = {}
 
@@ -56,8 +52,8 @@ function landmark.is_there(target, text)
   local p, offset, digest = text:match "^(%d+):(%d+):(%x+)"
   local log, found = target.log, nil
   p, offset = tonumber(p), tonumber(offset)
-  if p >= must(log:count()) or must(log:latest(p, offset + 1)) <= offset then return false end
-  if must(log:earliest(p)) > offset then return nil end
+  if p >= log:count() or log:latest(p, offset + 1) <= offset then return false end
+  if log:earliest(p) > offset then return nil end
   local range = { partition = p, from = offset, to = offset + 1, isolation = "uncommitted" }
   for _, key, value, _, headers in log.topic:records(range) do
     found = target:is_ours(headers) and landmark.digest(key, value) == digest

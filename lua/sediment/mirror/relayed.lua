@@ -1,12 +1,8 @@
 -- Tells expiries from other deletions in a source on a cluster. A cluster appends none, but it
 -- relays those of a local store. Reading it is a download, so the local target is asked first.
--- Failures are raised as error objects.
 local core = require "sediment.core"
-local errors = require "sediment.base.errors"
 local record_size = require "sediment.topic.record_size"
 local source_header = require "sediment.metadata.source_header"
-
-local must = errors.must
 
 local relayed = {}
 
@@ -28,7 +24,7 @@ end
 ---@return boolean?
 function relayed.search_target(log, tombstones, pace)
   local by_key, has_deadlines = index(tombstones), false
-  for p = 0, must(log:count()) - 1 do
+  for p = 0, log:count() - 1 do
     for _, key, value, _, headers in log.topic:records { partition = p } do
       pace(record_size(key, value, headers))
       local deadline = value and headers and core.deadline(headers)
@@ -64,7 +60,7 @@ function relayed.look_back(log, p, tombstones, pace)
   local to, window = 0, FIRST_WINDOW
   for _, tombstone in ipairs(tombstones) do to = math.max(to, tombstone.offset) end
   while tombstones[1] do
-    local from, open = math.max(must(log:earliest(p)), to - window), {}
+    local from, open = math.max(log:earliest(p), to - window), {}
     if from >= to then return end
     search_window(log, p, from, to, tombstones, pace)
     for _, tombstone in ipairs(tombstones) do

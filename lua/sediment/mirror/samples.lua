@@ -1,10 +1,6 @@
 -- What a mirror remembers of the records that it has read, to recognize their log later.
--- Failures are raised as error objects.
 local core = require "sediment.core"
-local errors = require "sediment.base.errors"
 local reader = require "sediment.copy.reader"
-
-local must = errors.must
 
 local samples = {}
 
@@ -84,7 +80,7 @@ end
 ---@param pace fun(bytes: integer)
 ---@return boolean?
 function samples.has_all(log, p, place, pace)
-  if not place.digest or must(log:earliest(p)) > place.first then return nil end
+  if not place.digest or log:earliest(p) > place.first then return nil end
   local fill = reader.filler(log, p, place.first, place.last + 1)
   local buffer, digest = core.buffer(), EMPTY
   repeat

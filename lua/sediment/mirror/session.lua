@@ -1,5 +1,5 @@
 -- A mirror's work while both sides respond. After a failure the engine starts a new session, which
--- reads the progress again, so no outcome is guessed. Failures are raised as error objects.
+-- reads the progress again, so no outcome is guessed.
 --
 -- A *pass* mirrors all partitions up to the log ends that it has found at its start.
 local Arrivals = require "sediment.mirror.progress.target_check"

@@ -84,8 +84,7 @@ end
 -- True at the partition's end, false when a signal came.
 local function copy_partition(self, partition)
   while true do
-    local records, message, code = partition:step()
-    if not records then return nil, message, code end
+    local records = partition:step()
     if #records == 0 then return true end
     local bytes, oldest = records:measure(1, #records)
     self.progress:add_many(#records, bytes)
@@ -97,10 +96,10 @@ end
 local function copy_all(self)
   self.progress = Progress.new(NAME, function() return total(self, Partition.lag) end, self.quiet)
   for _, partition in ipairs(self.partitions) do
-    local done, message, code = copy_partition(self, partition)
+    local done, message, code = errors.catch(copy_partition, self, partition)
     if done == nil then
       self.progress:erase()
-      return nil, message .. (code == "exists" and "" or "\n  earlier records are copied; the next run resumes there"), code
+      errors.fail(code, message .. (code == "exists" and "" or "\n  earlier records are copied; the next run resumes there"))
     end
     if not done then
       self.progress:finish "; the next run resumes there"
@@ -133,11 +132,11 @@ end
 local function compare_all(self)
   local progress, tick = reader_of(self)
   for _, partition in ipairs(self.partitions) do
-    local found, message, code = compare.verify(partition, tick)
+    local found, message, code = errors.catch(compare.verify, partition, tick)
     if not found then
       progress:erase()
       if code == "signal" then return false end
-      return nil, message, code
+      errors.fail(code, message)
     end
     partition.verified = found
   end
@@ -180,27 +179,6 @@ end
 
 -- ---------------------------------------------------------------------------------------------------------------------------- the whole
 
-local function carry_groups(self)
-  if #self.groups == 0 then return true end
-  local carried, message, code = groups.carry(self.groups, self.source, self.target, self.partitions)
-  if not carried then return nil, message, code end
-  print_groups(self.groups, carried)
-  return true
-end
-
-local function work(self, given)
-  local done, message, code = copy_all(self)
-  if done and not given.no_verify then done, message, code = compare_all(self) end
-  if done == nil then return nil, message, code end
-  if done then
-    print_partitions(self)
-    done, message, code = carry_groups(self)
-    if not done then return nil, message, code end
-  end
-  local signal = core.caught_signal()
-  return signal and 128 + signal or 0
-end
-
 -- Where the target gives the records times of its own, those tell nothing.
 local function keeps_times(config)
   if config["message.timestamp.type"] ~= "LogAppendTime" then return true end
@@ -218,23 +196,21 @@ local FEWER = "partition %d of '%s' in the target holds a copy, but the source h
 
 local function check_extra_partitions(self, from, to)
   for p = from, self.source.store and to - 1 or -1 do
-    local state, message, code = self.journal:read(p)
-    if message then return nil, message, code end
-    if state and state.count > 0 then return nil, FEWER:format(p, self.target.name), "exists" end
+    local state = self.journal:read(p)
+    if state and state.count > 0 then errors.fail("exists", FEWER, p, self.target.name) end
   end
-  return true
 end
 
 -- Finds out where each partition that the target has resumes.
 local function begin_partitions(self, config, times)
-  local count, numbers = must(self.target:count()), must(self.source:numbers())
+  local count, numbers = self.target:count(), self.source:numbers()
   self.partitions = {}
   for _, p in ipairs(numbers) do
     if p < count or not self.grows then
       local partition = Partition.new(self.source, self.target, self.journal, p, times, config)
       partition.before_write = self.carry_schemas
-      local begun, message, code = partition:begin()
-      must(begun, partition.has_foreign and mirrored.explain(self.target) or message, code)
+      local _, message, code = errors.catch(partition.begin, partition)
+      if code then errors.fail(code, partition.has_foreign and mirrored.explain(self.target) or message) end
       self.partitions[#self.partitions + 1] = partition
     end
   end
@@ -242,7 +218,7 @@ local function begin_partitions(self, config, times)
   for _, partition in ipairs(self.partitions) do
     partition.log_end = math.max(partition.position, cut[partition.p + 1] or partition.log_end)
   end
-  return check_extra_partitions(self, #numbers, count)
+  check_extra_partitions(self, #numbers, count)
 end
 
 -- A local source without a recognizable partitioner needs no warning: the target places new keys as the source does.
@@ -251,9 +227,9 @@ local function source_partitioner(self, config)
   local is_local = source.store and not source.is_cluster
   local own = is_local and must(source.topic:describe()).partitioner
   if own and own.source == "topic" then return own.value end
-  if source.store and must(source:count()) == 1 then return nil end
-  local count = must(source.store and source:count() or self.target:count())
-  local sample = partitioning.sample(source, must(source:numbers()))
+  if source.store and source:count() == 1 then return nil end
+  local count = source.store and source:count() or self.target:count()
+  local sample = partitioning.sample(source, source:numbers())
   local name, warning, are_several = partitioning.recognize(sample, count, config.partitioner)
   return name, (are_several or not is_local) and warning or nil
 end
@@ -289,25 +265,28 @@ local function begin(self)
   local config = must(self.target.topic:config())
   local times = keeps_times(config)
   if times then note_retention(self, config) end
-  must(begin_partitions(self, config, times))
-  must(groups.look(self.groups, self.target))
+  begin_partitions(self, config, times)
+  groups.look(self.groups, self.target)
   match_partitioner(self, match_configs(self, config))
-  return true
 end
 
-local function begin_and_work(self, given)
-  local done, message, code = errors.catch(begin, self)
-  if not done then return nil, message, code end
-  return work(self, given)
+local function work(self, given)
+  begin(self)
+  if copy_all(self) and (given.no_verify or compare_all(self)) then
+    print_partitions(self)
+    print_groups(self.groups, groups.carry(self.groups, self.source, self.target, self.partitions))
+  end
+  local signal = core.caught_signal()
+  return signal and 128 + signal or 0
 end
 
 -- Closes it, whatever body(it) did; a failure of the body is told before one of the closing.
 local function using(it, body)
-  local ok, status, message, code = pcall(body, it)
+  local ok, status = pcall(body, it)
   local closed, why, what = it:close()
   if not ok then error(status, 0) end
-  if status and not closed then return nil, why, what end
-  return status, message, code
+  must(closed, why, what)
+  return status
 end
 
 local function tell_left_out(name, value)
@@ -323,10 +302,9 @@ local function tell_wait(group, ms)
 end
 
 local function with_journal(self, body)
-  local journal, message, code = Journal.open(self.target)
+  local journal, message, code = errors.catch(Journal.open, self.target)
   if not journal and core.caught_signal() then return 128 + core.caught_signal() end
-  if not journal then return nil, message, code end
-  self.journal = journal
+  self.journal = must(journal, message, code)
   offsets.make_permanent(self.target.store, journal.group) -- Without its progress, a copy cannot resume.
   return using(journal, body)
 end
@@ -334,12 +312,13 @@ end
 -- Partitions cannot be removed again, so the source's identity is checked first. The journal is closed meanwhile, because a cluster
 -- would rebalance its group.
 local function grow_target(self)
-  local count, config = must(self.source:count()), must(self.target.topic:config())
-  if must(self.target:count()) >= count then return true end
+  local count, config = self.source:count(), must(self.target.topic:config())
+  if self.target:count() >= count then return true end
   self.grows = true
-  local checked = must(with_journal(self, function()
-    return begin_partitions(self, config, config["message.timestamp.type"] ~= "LogAppendTime")
-  end))
+  local checked = with_journal(self, function()
+    begin_partitions(self, config, config["message.timestamp.type"] ~= "LogAppendTime")
+    return true
+  end)
   self.grows = false
   if checked ~= true then return checked end
   must(self.target.topic:alter { partitions = count })
@@ -350,9 +329,9 @@ end
 local function with_target(self, given, target)
   self.target = target
   self.carry_schemas = registry.carrier(self.source.store, target.store, self.registry)
-  local grown, message, code = errors.catch(grow_target, self)
-  if grown ~= true then return grown, message, code end
-  return with_journal(self, function() return begin_and_work(self, given) end)
+  local grown = grow_target(self)
+  if grown ~= true then return grown end
+  return with_journal(self, function() return work(self, given) end)
 end
 
 function copy.execute(given)
@@ -362,20 +341,16 @@ function copy.execute(given)
   core.catch_signals()
   if follow.is_wanted(given) then return follow.execute(given, configs) end
   local internal = options.target_error(given.target_topic or given.topic)
-  if internal then return nil, internal .. "; give the copy another name", "usage" end
+  if internal then errors.fail("usage", "%s; give the copy another name", internal) end
   self.registry = registry_option.options(given)
-  local source
-  source, message, code = ends.source(given.source, given.topic, configs.source)
-  if not source then return nil, message, code end
+  local source = ends.source(given.source, given.topic, configs.source)
   self.source = source
   return using(source, function()
-    if #self.groups > 0 and not source.store then return nil, "--group: a partition directory has no groups", "usage" end
-    local known, reason, because = groups.to_carry(self.groups, source)
-    if not known then return nil, reason, because end
+    if #self.groups > 0 and not source.store then errors.fail("usage", "--group: a partition directory has no groups") end
+    groups.to_carry(self.groups, source)
     local wants = { tell = tell_left_out, tell_zero = tell_zero, replication = given.replication, config = configs.target }
     function wants.waits(...) if not given.quiet then tell_wait(...) end end
-    local target, why, what = ends.target(given.target, given.target_topic or given.topic, source, wants)
-    if not target then return nil, why, what end
+    local target = ends.target(given.target, given.target_topic or given.topic, source, wants)
     local function update_table() shared_tables.update("copy", target.store, { target.name }) end
     return using(target, function() return shared_tables.finally(update_table, with_target, self, given, target) end)
   end)

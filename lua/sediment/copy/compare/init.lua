@@ -18,11 +18,7 @@ end
 local function differs(times, a, b) return core.digest("", { a }, times) ~= core.digest("", { b }, times) end
 
 -- Where the copy begins that the target still has.
-local function target_start(self)
-  local start, message, code = self.target:earliest(self.p)
-  if not start then return nil, message, code end
-  return math.max(start, self.state.base)
-end
+local function target_start(self) return math.max(self.target:earliest(self.p), self.state.base) end
 
 -- ----------------------------------------------------------------------------------------------------------------- record by record
 
@@ -79,21 +75,20 @@ end
 
 local function verify(self, tick)
   local s = self.state
-  local log_end, message, code = self.target:latest(self.p, s.at)
-  if not log_end then return nil, message, code end
+  local log_end = self.target:latest(self.p, s.at)
   if log_end ~= s.at and not expired.fill(self, s.at, log_end) then
     local what = "partition %d: the target ends at offset %.0f, the copy at %.0f: another producer writes to it"
-    return nil, what:format(self.p, log_end, s.at), "corrupt"
+    errors.fail("corrupt", what, self.p, log_end, s.at)
   end
   local verdict, difference_found = judge(self, tick)
-  if not verdict then return nil, ("partition %d: %s"):format(self.p, difference_found), "corrupt" end
+  if not verdict then errors.fail("corrupt", "partition %d: %s", self.p, difference_found) end
   if self.source.is_cluster then identity.check(self) end          -- Nothing else reports a topic that was recreated during the run.
   return verdict
 end
 
 local ATTEMPTS = 3                        -- Retention can overtake a read from the log start.
 
---- Reads both ends of a copied partition again, and returns a verdict (equality.lua). nil, message, `corrupt`: the target is not what the
+--- Reads both ends of a copied partition again, and returns a verdict (equality.lua). Fails with `corrupt` if the target is not what the
 --- source has, and where. `tick` hears of each record buffer.
 function compare.verify(partition, tick)
   local verdict, message, code
@@ -101,14 +96,14 @@ function compare.verify(partition, tick)
     verdict, message, code = errors.catch(verify, partition, tick)
     if code ~= "offset_out_of_range" then break end
   end
-  return verdict, message, code
+  return errors.must(verdict, message, code)
 end
 
 -- ---------------------------------------------------------------------------------------------------------------------------- offsets
 
 local function cannot_tell(self, offset)
   local message = "partition %d: cannot map source offset %.0f to the target: both have deleted records since the copy"
-  return nil, message:format(self.p, offset), "corrupt"
+  errors.fail("corrupt", message, self.p, offset)
 end
 
 -- How many of the source's records from an offset on were copied; and the one that is so many behind the first.
@@ -136,7 +131,7 @@ local function from_the_end(self, behind)
   local s = self.state
   if s.at - s.base == s.count then return s.at - behind end
   local total, wanted = 0, nil            -- there are gaps: the power was lost once
-  local start = assert(target_start(self))
+  local start = target_start(self)
   each(self.target, self.p, start, s.at, function(at)
     if total == s.count - behind then wanted = at end
     total = total + 1
@@ -148,32 +143,28 @@ end
 local function by_content(self, offset)
   local later = {}
   each(self.source, self.p, offset, self.state.from, function(_, record) later[core.digest("", { record }, self.times)] = true end)
-  return each(self.target, self.p, assert(target_start(self)), self.state.at, function(at, copied)
+  return each(self.target, self.p, target_start(self), self.state.at, function(at, copied)
     return later[core.digest("", { copied }, self.times)] and at
   end) or self.state.at
 end
 
-local function translate(self, offset)
+--- Where in the target the first record is that was copied from this offset of the source or behind it; the end, if none was. It is counted
+--- from the end of the copy, and held against what is there.
+function compare.translate(self, offset)
   local s = self.state
   if offset >= s.from then return s.at end
-  local start, message, code = self.source:earliest(self.p)
-  if not start then return nil, message, code end
-  offset = math.max(offset, start, s.first)
+  offset = math.max(offset, self.source:earliest(self.p), s.first)
   if s.deleted > 0 then return by_content(self, offset) end
   local behind = count_from(self, offset)
   local at = from_the_end(self, behind)
-  if not at then return cannot_tell(self, offset) end
-  local found, copied = target_record(self, math.max(at, assert(target_start(self))))
+  if not at then cannot_tell(self, offset) end
+  local found, copied = target_record(self, math.max(at, target_start(self)))
   if not found then return at end
   local _, record = count_from(self, offset, found - at)
   -- With gaps the number of the record behind is not the difference of offsets.
-  if found ~= at and s.at - s.base ~= s.count then return cannot_tell(self, offset) end
-  if not record or differs(self.times, record, copied) then return cannot_tell(self, offset) end
+  if found ~= at and s.at - s.base ~= s.count then cannot_tell(self, offset) end
+  if not record or differs(self.times, record, copied) then cannot_tell(self, offset) end
   return at
 end
-
---- Where in the target the first record is that was copied from this offset of the source or behind it; the end, if none was. It is counted
---- from the end of the copy, and held against what is there. nil, message, code.
-function compare.translate(partition, offset) return errors.catch(translate, partition, offset) end
 
 return compare

@@ -1,10 +1,7 @@
 -- Compares a partition's source and target by the latest record of each key, which compaction does
--- not change. It needs memory for the keys. Failures are raised as error objects.
+-- not change. It needs memory for the keys.
 local core = require "sediment.core"
-local errors = require "sediment.base.errors"
 local record_size = require "sediment.topic.record_size"
-
-local must = errors.must
 
 local differences = {}
 
@@ -49,9 +46,9 @@ end
 -- It reads on while the log grows, because compaction removes a record in favor of a newer one.
 local function latest_in_source(self, pace, times)
   local source, p, position, latest, keyless = self.source, self.p, self.position, {}, nil
-  local from = position and math.max(must(source:earliest(p)), self.first)
+  local from = position and math.max(source:earliest(p), self.first)
   for _ = 1, position and ROUNDS or 0 do
-    local to = must(source:latest(p, position))
+    local to = source:latest(p, position)
     if to <= from then break end
     for offset, key, value, timestamp, headers in source:records(p, from, to) do
       pace(record_size(key, value, headers))

@@ -1,14 +1,11 @@
 -- Whether a copied partition equals its source, although either side may have been cleaned since.
--- Failures are raised as error objects.
 local core = require "sediment.core"
 local differences = require "sediment.copy.compare.keys"
-local errors = require "sediment.base.errors"
 local reader = require "sediment.copy.reader"
 local numbers = require "sediment.base.numbers"
 
 local equality = {}
 
-local must = errors.must
 local MANY, MANY_BYTES = 1000, 4 * 1024 * 1024
 local buffer = core.buffer()
 
@@ -54,7 +51,7 @@ end
 function equality.side(partition, which, tick)
   local state, at = partition.state, partition[which]
   local first = which == "source" and state.first or state.base
-  local start = math.max(must(at:earliest(partition.p)), first)
+  local start = math.max(at:earliest(partition.p), first)
   local side = { at = at, start = start, trimmed = start > first }
   side.to = which == "source" and state.from or state.at
   side.count, side.digest = digest_of(partition, side, 0, tick)
@@ -89,7 +86,7 @@ function equality.differences(partition)
     now = core.wall_ms(),
     fingerprint = function(record) return core.digest("", { record }, partition.times) end,
     scan = function(visit)
-      local start = math.max(must(target:earliest(p)), state.base)
+      local start = math.max(target:earliest(p), state.base)
       for offset, key, value, timestamp, headers in target:records(p, start, state.at) do
         visit(offset, key, value, timestamp, headers)
       end

@@ -1,5 +1,4 @@
 -- The stores of a mirror, and the locks that let one process of a machine run it.
--- Failures are raised as error objects.
 local Scheduler = require "sediment.scheduler"
 local Target = require "sediment.mirror.target"
 local address = require "sediment.base.address"

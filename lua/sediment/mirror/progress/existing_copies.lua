@@ -1,5 +1,5 @@
 -- Where a mirror without progress begins, if a plain copy, a backup or another mirror has filled
--- one side from the other. Failures are raised as error objects.
+-- one side from the other.
 local Journal = require "sediment.copy.journal"
 local Partition = require "sediment.copy.partition"
 local core = require "sediment.core"
@@ -57,8 +57,8 @@ end
 -- In a shared topic, what follows a finished copy is other writers'.
 local function up_to_copy(log)
   local function settled(_, p, known, most)
-    local log_end, message, code = log:settled(p, known, most)
-    return log_end and (known == most and math.min(log_end, most) or log_end), message, code
+    local log_end = log:settled(p, known, most)
+    return known == most and math.min(log_end, most) or log_end
   end
   return setmetatable({ settled = settled }, { __index = log })
 end
@@ -67,9 +67,9 @@ local function adopt_places(session, state, journal, from)
   local source, target, places, copied = session.source, session.target, {}, {}
   local times = target.config["message.timestamp.type"] ~= "LogAppendTime"
   local log = target.source_id and up_to_copy(target.log) or target.log
-  for p = 0, math.min(source.count, must(target.log:count())) - 1 do
+  for p = 0, math.min(source.count, target.log:count()) - 1 do
     local partition = Partition.new(from, log, journal, p, times, target.config)
-    must(partition:begin())
+    partition:begin()
     places[p] = place_after(source.log, p, partition.state)
     copied[p + 1] = ("%.0f"):format(partition.state.at)
   end
@@ -90,7 +90,7 @@ function adoption.continue_copy(session, state)
   local from = ends.stored(source.store, source.topic, source.name, source.where)
   if log.is_cluster then ends.without_zero(from, function() end) end
   log.session_ms, log.waits = SESSION_MS, function() end
-  local journal = must(Journal.open(log))
+  local journal = Journal.open(log)
   local done, message, code = errors.catch(adopt_places, session, state, journal, from)
   journal:close()
   local is_mismatch = code == "exists" or code == "offset_out_of_range"
@@ -108,9 +108,9 @@ end
 local function is_copy_of_target(session, copies)
   local source, target, verdict = session.source.log, session.target.log, nil
   for p, copy in pairs(copies) do
-    if copy.topic ~= target.name or p >= must(target:count()) then return false end
+    if copy.topic ~= target.name or p >= target:count() then return false end
     if copy.id ~= target:id() then return false end
-    local is_shorter = must(target:latest(p)) < copy.from
+    local is_shorter = target:latest(p) < copy.from
     local ours = copy.count > 0 and reader.digest_at(source, p, copy.at - 1, copy.times)
     local theirs = ours and not is_shorter
       and reader.digest_at(target, p, copy.from - 1, copy.times)
@@ -149,8 +149,8 @@ end
 -- have had more: no later record shows that they differ.
 local function common_end(session, p)
   local source, target = session.source.log, session.target.log
-  local from = math.max(must(source:earliest(p)), must(target:earliest(p)))
-  local to = math.min(must(source:latest(p)), must(target:latest(p)))
+  local from = math.max(source:earliest(p), target:earliest(p))
+  local to = math.min(source:latest(p), target:latest(p))
   if from >= to then return 0, to > 0 end
   local function digests(log)
     local next_record, _, _, open = log:records(p, from, to)
@@ -183,12 +183,12 @@ function adoption.skip_common(session, state)
   local source, target, copied = session.source, session.target, {}
   if source.is_cluster or source.id ~= target.log:id() then return false end
   local has_any, is_unsure = false, false
-  for p = 0, math.min(source.count, must(target.log:count())) - 1 do
+  for p = 0, math.min(source.count, target.log:count()) - 1 do
     local common, may_share = common_end(session, p)
     if common > 0 then state.places[p].position = math.max(state.places[p].position, common) end
     copied[p + 1], has_any = ("%.0f"):format(common), has_any or common > 0
-    is_unsure = is_unsure or may_share and common < math.min(must(source.log:latest(p)),
-      must(target.log:latest(p)))
+    is_unsure = is_unsure or may_share and common < math.min(source.log:latest(p),
+      target.log:latest(p))
   end
   state.copied = has_any and table.concat(copied, ",") or nil
   state.reconcile = has_any and source.is_compacted and "keys" or state.reconcile

@@ -1,10 +1,7 @@
 -- The progress of release 0.3.0 does not say where its records are in the target, and an idle
--- mirror never learns that from a commit. Failures are raised as error objects.
-local errors = require "sediment.base.errors"
+-- mirror never learns that from a commit.
 local landmark = require "sediment.mirror.landmark"
 local record_size = require "sediment.topic.record_size"
-
-local must = errors.must
 
 local upgrade = {}
 
@@ -20,8 +17,8 @@ end
 -- The timestamp of the last mirrored record, or else about when it was read.
 local function last_ms(source, p, place)
   local log, ms = source.log, place.read_ms
-  if p < source.count and must(log:earliest(p)) <= place.last
-    and place.last < must(log:latest(p)) then
+  if p < source.count and log:earliest(p) <= place.last
+    and place.last < log:latest(p) then
     for _, _, _, timestamp in log:records(p, place.last, place.last + 1) do ms = timestamp end
   end
   return ms
@@ -49,13 +46,13 @@ function upgrade.missing(session, state)
   local target, is_trimmed = session.target, false
   local needs_landmark = target.is_cluster and target.source_id and not state.landmark
   if not (needs_landmark and is_old(state)) then return end
-  local count = must(target.log:count())
+  local count = target.log:count()
   for p = 0, count - 1 do
     local place = state.places[p]
     state.landmark =
       place and place.last and find_landmark(session, p, last_ms(session.source, p, place))
     if state.landmark then return end
-    is_trimmed = is_trimmed or must(target.log:earliest(p)) > 0
+    is_trimmed = is_trimmed or target.log:earliest(p) > 0
   end
   if is_trimmed then return end
   for p = 0, count - 1 do

@@ -1,5 +1,4 @@
 -- Decides where a mirror begins, from the progress in the target and the source as it is now.
--- Failures are raised as error objects.
 local Target = require "sediment.mirror.target"
 local adoption = require "sediment.mirror.progress.existing_copies"
 local core = require "sediment.core"
@@ -12,8 +11,6 @@ local samples = require "sediment.mirror.samples"
 local upgrade = require "sediment.mirror.progress.legacy"
 
 local resume = {}
-
-local must = errors.must
 
 local NOT_EMPTY = "topic '%s' of the target has records that were not mirrored there: "
   .. "mirror to an empty topic, or give each source an id"
@@ -71,11 +68,11 @@ local function from_start(session, old)
     clusters = old.clusters, mutual = old.mutual,
   }
   for p = 0, source.count - 1 do
-    state.places[p] = resume.new_place(source, p, must(source.log:earliest(p)))
+    state.places[p] = resume.new_place(source, p, source.log:earliest(p))
     state.lacks = state.lacks or session.rows and state.places[p].position > 0 and "events" or nil
   end
   if session.rows then
-    state.rows = old.target_id == target_id and old.rows or must(session.target.log:count())
+    state.rows = old.target_id == target_id and old.rows or session.target.log:count()
     state.path = path_of(source)
     state.columns = old.id == source.id and old.columns or nil
     state.lacks = state.lacks or old.id == source.id and old.lacks == "snapshot"
@@ -90,7 +87,7 @@ local function protect_others(session, state)
   local may_undo = source.is_compacted and target.source_id
     and target.config["cleanup.policy"]:find "compact"
   for p, place in pairs(may_undo and state.places or {}) do
-    place.replay_end = p < source.count and must(source.log:latest(p)) or nil
+    place.replay_end = p < source.count and source.log:latest(p) or nil
   end
 end
 
@@ -146,13 +143,13 @@ local function judge(session, state)
     local verdict = source:judge(p, place)
     if place.last or verdict ~= "unknown" then found[verdict] = true end
     local may_be_undone = verdict == "unknown" and place.last and not source.is_cluster
-    if may_be_undone and place.last >= must(source.log:earliest(p)) then
+    if may_be_undone and place.last >= source.log:earliest(p) then
       found.undone = found.undone or not source.log:may_compact(p)
     end
     if verdict == "unknown" and place.last and source.is_cluster and not source.is_compacted then
       -- A log start after the position is reported as a loss.
       found.trimmed = found.trimmed
-        or must(source.log:earliest(p)) <= place.position and not has_expired(source, place)
+        or source.log:earliest(p) <= place.position and not has_expired(source, place)
     end
   end
   if source.id ~= state.id then
@@ -283,7 +280,7 @@ local function after_deletion(session, old)
   local lost = 0
   for p, place in pairs(not is_copied and old.places or {}) do
     local is_same = old.id == source.id and p < source.count
-    local gone = math.min(is_same and must(source.log:earliest(p)) or math.huge, place.position)
+    local gone = math.min(is_same and source.log:earliest(p) or math.huge, place.position)
     lost = lost + math.max(0, gone - (place.first or gone))
   end
   if lost == 0 or not source.config["cleanup.policy"]:find "delete" then return state end

@@ -1,6 +1,5 @@
 -- Whether the target still has what a mirror has committed. The progress is in another partition,
 -- so it survives when a broker loses the tail of a log, or when the topic is deleted.
--- Failures are raised as error objects.
 --
 -- The progress commits with the records, before their offsets are known. So it has the least offset
 -- that the last one can get, which is exact unless others write too.
@@ -49,7 +48,7 @@ local function find_strangers(self, p, log_end)
   local target = self.target
   local own = self.own[p] or target.copied[p]
   if target.source_id or self.has_strangers or not own or log_end <= own then return end
-  local from = math.max(own, must(target.log:earliest(p)))
+  local from = math.max(own, target.log:earliest(p))
   local next_record, _, _, reader = target.log:records(p, from, log_end)
   for _, _, value in next_record do
     self.has_strangers = value ~= nil
@@ -63,10 +62,10 @@ end
 local function end_of(self, p)
   local log, now = self.target.log, core.monotonic_ms()
   if not log.is_cluster then
-    note_end(self, p, must(log:latest(p)))
+    note_end(self, p, log:latest(p))
     find_strangers(self, p, self.ends[p])
   elseif not self.ends[p] or now - self.asked_ms >= ASK_MS then
-    local ends = must(require("sediment.kafka.core").ends(log.topic, must(log:count()), true))
+    local ends = must(require("sediment.kafka.core").ends(log.topic, log:count(), true))
     for i, log_end in ipairs(ends) do note_end(self, i - 1, log_end) end
     self.has_moved = true
     self.asked_ms = now
@@ -94,12 +93,12 @@ function Arrivals:check(state)
     for p, log_end in pairs(self.ends) do list[#list + 1] = log_end > 0 and p or nil end
     self.turn = self.turn + 1
     local p = list[1] and list[self.turn % #list + 1] or 0
-    local log_end = must(log:latest(p))
+    local log_end = log:latest(p)
     self.has_moved = self.has_moved or log_end ~= self.ends[p]
     note_end(self, p, log_end)
     return check_landmark(self, state)
   end
-  for p = 0, must(log:count()) - 1 do end_of(self, p) end
+  for p = 0, log:count() - 1 do end_of(self, p) end
 end
 
 --- Returns what the progress must say of each partition once a chunk is committed.
@@ -129,7 +128,7 @@ function Arrivals:committed(written, expected)
     if written[i] == self.target.name then self.ends[written[i + 1]] = written[i + 2] + 1 end
   end
   for p in pairs(self.target.is_cluster and {} or expected) do
-    self.own[p] = must(self.target.log:latest(p))
+    self.own[p] = self.target.log:latest(p)
   end
 end
 
@@ -180,15 +179,15 @@ end
 function Arrivals:missing(p, place, pace)
   local target, from = self.target, place.sent
   if not from then return nil end
-  if p >= must(target.log:count()) then return 1 end
-  local log_end = must(target.log:latest(p, from + 1))
+  if p >= target.log:count() then return 1 end
+  local log_end = target.log:latest(p, from + 1)
   if log_end <= from then return from + 1 - log_end end
   self.ends[p], self.own[p] = log_end, from + 1
   -- In a shared topic, the record may be gone together with another writer's tombstone.
   if target.source_id and (target.log:purge_floor(p) or -1) >= from then return nil end
   local is_undone, length = false, 1 -- What follows the record may be large, and is not needed.
   while from < log_end do
-    if must(target.log:earliest(p)) > place.sent then return nil end
+    if target.log:earliest(p) > place.sent then return nil end
     -- Another source's open transaction must not hide it.
     local to = math.min(log_end, from + length)
     local range = { partition = p, from = from, to = to, isolation = "uncommitted" }
@@ -197,7 +196,7 @@ function Arrivals:missing(p, place, pace)
     is_undone, from, length = is_undone or found == false, to, length * GROWTH
   end
   -- Retention may have overtaken the search.
-  if must(target.log:earliest(p)) > place.sent then return nil end
+  if target.log:earliest(p) > place.sent then return nil end
   return not is_undone and target.log:may_compact(p) and 0 or 1
 end
 
@@ -206,7 +205,7 @@ end
 ---@return boolean
 function Arrivals:has_any(pace)
   local target, has_any = self.target, false
-  for p = 0, must(target.log:count()) - 1 do
+  for p = 0, target.log:count() - 1 do
     target:scan_uncommitted(p, function(offset, key, value, _, headers)
       pace(record_size(key, value, headers))
       has_any = target:is_ours(headers, p, offset)
@@ -225,8 +224,8 @@ end
 ---@return boolean
 function Arrivals:are_all_lost(pace)
   local log = self.target.log
-  for p = 0, must(log:count()) - 1 do
-    if must(log:earliest(p)) > 0 then return false end
+  for p = 0, log:count() - 1 do
+    if log:earliest(p) > 0 then return false end
   end
   return not self:has_any(pace)
 end

@@ -1,5 +1,4 @@
 -- Compares the configs of a mirror's two sides whenever they may have changed, and warns.
--- Failures are raised as error objects.
 local Partitioners = require "sediment.mirror.records.partitioners"
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
@@ -42,7 +41,7 @@ end
 local function has_keys(self)
   local source = self.session.source
   if self.has_keys == nil and not source.is_cluster then
-    self.has_keys = partitioning.sample(source.log, must(source.log:numbers()))[1] ~= nil
+    self.has_keys = partitioning.sample(source.log, source.log:numbers())[1] ~= nil
   end
   return self.has_keys or source.is_compacted
 end
@@ -61,7 +60,7 @@ local function compare(self)
   warn("expiry", expires and target.config["key.expiry"]
     and mismatches.expiry(source.config, target.config) or nil)
   if not (target.is_cluster and self.compared and self.count == source.count) then
-    self.target_count = must(target.log:count())
+    self.target_count = target.log:count()
   end
   local placement = mismatches.placement(source.count, self.target_count, self.partitioners:names())
   warn("placement", placement and has_keys(self) and placement or nil)

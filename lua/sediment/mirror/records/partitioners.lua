@@ -1,5 +1,5 @@
 -- Finds out which partitioners a mirror's two sides use. A cluster has no such config, so its keys
--- must show it. Failures are raised as error objects.
+-- must show it.
 local errors = require "sediment.base.errors"
 local partitioning = require "sediment.admin.partitioning"
 

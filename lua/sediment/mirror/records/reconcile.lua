@@ -1,6 +1,5 @@
 -- Brings the target of a compacted source up to date when reading on is not enough: it deletes the
 -- keys whose tombstones were missed, and sends the source again if values differ.
--- Failures are raised as error objects.
 local Chunk = require "sediment.mirror.target.chunk"
 local core = require "sediment.core"
 local differences = require "sediment.copy.compare.keys"
@@ -23,7 +22,7 @@ local RETAINED = "the sites differ: topic '%s' of the target has %d keys that th
   .. "received and no longer has. Their tombstones may have been purged before they were mirrored"
 
 local function tombstone_time(target)
-  return differences.tombstone_time(target.config, must(target.log:count()), target:now())
+  return differences.tombstone_time(target.config, target.log:count(), target:now())
 end
 
 local function compare(session, p, compares)
@@ -59,7 +58,7 @@ local function lacks_values(session, p, found)
   local target = session.target
   local _, was_missed = count_until(found.overridden, session.state.doubt_ms or math.huge)
   if was_missed or next(found.changed) then return true end
-  if target.config["cleanup.policy"] ~= "compact" and must(target.log:earliest(p)) > 0 then
+  if target.config["cleanup.policy"] ~= "compact" and target.log:earliest(p) > 0 then
     return false, 0
   end
   -- Another writer's deletion leaves no trace once its tombstone is purged.
@@ -124,7 +123,7 @@ end
 function convergence.run(session, save)
   if not convergence.is_refilled(session) then return false end
   local state, target = session.state, session.target
-  local count, compares = must(target.log:count()), state.reconcile == "values"
+  local count, compares = target.log:count(), state.reconcile == "values"
   local is_mutual, deleted, absent, retained = origins.is_mutual(session), 0, 0, 0
   local way_back = is_mutual and origins.way_back(session.source, target) or nil
   -- A tombstone of the old source could hide a value that the new one has in another partition.

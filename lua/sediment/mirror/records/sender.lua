@@ -1,5 +1,5 @@
 -- The part of a session that is specific to a mirror of records. row_sender.lua has the same
--- methods. Failures are raised as error objects.
+-- methods.
 local Sieve = require "sediment.mirror.sharing.filter"
 local Watch = require "sediment.mirror.records.config_check"
 local convergence = require "sediment.mirror.records.reconcile"

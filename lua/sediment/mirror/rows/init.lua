@@ -1,5 +1,4 @@
 -- A row mirror: it turns Debezium's events into a compacted topic of rows (docs/changelogs.md).
--- Failures are raised as error objects.
 local Audit = require "sediment.mirror.rows.stale_rows"
 local LargeValues = require "sediment.mirror.rows.large_values"
 local Reader = require "sediment.changelog.reader"
@@ -111,7 +110,7 @@ function Rows:check()
     target.config, self.checked_ms = must(target.log.topic:config()), now
     session.is_fatal = target.config["cleanup.policy"] ~= "compact"
     if session.is_fatal then errors.fail("policy", NOT_COMPACTED, target.name) end
-    local has_grown = must(target.log:count()) ~= state.rows
+    local has_grown = target.log:count() ~= state.rows
     if has_grown then errors.fail("exists", REPARTITIONED, target.name) end
   end
 end

@@ -1,5 +1,5 @@
 -- Finds the row from which an event's unchanged large values are taken. With several partitions,
--- that row may not have been read yet. Failures are raised as error objects.
+-- that row may not have been read yet.
 local core = require "sediment.core"
 local last_header = require "sediment.metadata.last_header"
 local position = require "sediment.changelog.position"

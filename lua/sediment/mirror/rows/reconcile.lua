@@ -1,5 +1,5 @@
 -- Finds the deletions that a row mirror has missed, by comparing converted keys. It needs memory
--- for them. Failures are raised as error objects.
+-- for them.
 local Reader = require "sediment.changelog.reader"
 local convergence = require "sediment.mirror.records.reconcile"
 local errors = require "sediment.base.errors"
@@ -17,7 +17,7 @@ local UNCHECKED = "the mirror may have missed deletions, and cannot find them be
 
 local function has_every_row(session)
   for p = 0, session.source.count - 1 do
-    if must(session.source.log:earliest(p)) > 0 then return false end
+    if session.source.log:earliest(p) > 0 then return false end
   end
   return not session.state.lacks
 end
@@ -56,10 +56,10 @@ local function read_source(session)
     end
   end
   for p = 0, session.source.count - 1 do
-    local from, mirrored = must(log:earliest(p)), session.state.places[p].position
+    local from, mirrored = log:earliest(p), session.state.places[p].position
     -- It reads on while the log grows, because compaction removes a record in favor of a newer one.
     for _ = 1, ROUNDS do
-      local to = must(log:latest(p, mirrored))
+      local to = log:latest(p, mirrored)
       if to <= from then break end
       for offset, key, value, timestamp, headers in log:records(p, from, to) do
         session.pace(record_size(key, value, headers))

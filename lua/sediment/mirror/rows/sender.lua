@@ -1,5 +1,4 @@
 -- The part of a session that is specific to a row mirror. record_sender.lua describes the methods.
--- Failures are raised as error objects.
 local Rows = require "sediment.mirror.rows"
 local check = require "sediment.base.check"
 local comparison = require "sediment.mirror.rows.reconcile"

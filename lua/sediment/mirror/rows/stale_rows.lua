@@ -1,6 +1,6 @@
 -- Warns of rows that the database may have changed without an event: those from before a schema
 -- change, and those that a new snapshot lacks. It deletes none, because a snapshot with a filter
--- looks like a complete one. Failures are raised as error objects.
+-- looks like a complete one.
 local Reader = require "sediment.changelog.reader"
 local check = require "sediment.base.check"
 local columns = require "sediment.changelog.columns"

@@ -1,5 +1,4 @@
 -- Writes a row mirror's rows, and reads them back, also before they are committed.
--- Failures are raised as error objects.
 local Chunk = require "sediment.mirror.target.chunk"
 local errors = require "sediment.base.errors"
 local last_header = require "sediment.metadata.last_header"
@@ -31,7 +30,7 @@ Writer.__index = Writer
 ---@param session sediment.mirror.session
 ---@return sediment.mirror.row_writer
 function Writer.new(session)
-  local count = must(session.target.log:count())
+  local count = session.target.log:count()
   return setmetatable({ session = session, count = count, pending = {}, added = 0 }, Writer)
 end
 

@@ -1,15 +1,11 @@
 -- Decides which source ids belong to a mirror's target. Records with such an id came from there.
--- Failures are raised as error objects.
 --
 -- A topic id does not identify a local store, because machines are cloned from images. So a local
 -- target is recognized by the statuses of mirrors, which are written before their first records.
 -- A cluster is recognized by the progress of the mirrors that write to the source.
-local errors = require "sediment.base.errors"
 local mirror_status = require "sediment.admin.mirror_status"
 local origins = require "sediment.mirror.sharing.origins"
 local reader = require "sediment.copy.reader"
-
-local must = errors.must
 
 ---@class sediment.mirror.sharing.echoes
 ---@field source sediment.mirror.source
@@ -43,7 +39,7 @@ end
 local function has_what_was_sent(log, writer)
   local verdict
   for p, place in pairs(writer.places) do
-    if place.last and (p >= must(log:count()) or must(log:latest(p)) <= place.last) then
+    if place.last and (p >= log:count() or log:latest(p) <= place.last) then
       return false
     end
     local digest = place.last and reader.digest_at(log, p, place.last, true)

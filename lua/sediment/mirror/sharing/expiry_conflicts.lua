@@ -1,5 +1,5 @@
 -- Keeps one source's expiry from deleting another's value in a shared, compacted, local target.
--- The target's shared table knows each key's latest record. Failures are raised as error objects.
+-- The target's shared table knows each key's latest record.
 local errors = require "sediment.base.errors"
 local expiries = require "sediment.copy.expiries"
 local relayed = require "sediment.mirror.relayed"

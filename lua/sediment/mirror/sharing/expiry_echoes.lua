@@ -1,6 +1,6 @@
 -- Keeps a site from returning the expiry of a cluster's own value. The cluster may have renewed the
 -- key since, and a mirror cannot check that as rivals.lua does in a local target. The value has its
--- deadline there too, so it needs no tombstone. Failures are raised as error objects.
+-- deadline there too, so it needs no tombstone.
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
 local expiries = require "sediment.copy.expiries"
@@ -53,7 +53,7 @@ function Returns:select(p, records, skipped)
   local known = self.partitions[p]
   if not known or known.position > records:offset(1) then known = { position = 0, values = {} } end
   self.partitions[p] = nil -- A failure leaves `known` between two positions.
-  local from, now = math.max(known.position, must(log:earliest(p))), core.now(log.store)
+  local from, now = math.max(known.position, log:earliest(p)), core.now(log.store)
   for offset, key, value, timestamp, headers in log:records(p, from, math.max(from, last + 1)) do
     session.pace(record_size(key, value, headers))
     local old = indexes[offset] and known.values[key]

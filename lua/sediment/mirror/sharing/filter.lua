@@ -1,5 +1,4 @@
 -- Decides which of the records that a mirror has read are sent, and with which codec.
--- Failures are raised as error objects.
 local Chunk = require "sediment.mirror.target.chunk"
 local Echoes = require "sediment.mirror.sharing.echoes"
 local Replay = require "sediment.mirror.sharing.resent_records"

@@ -1,5 +1,4 @@
 -- Where a topic's records have come from, by the statuses and the progress of mirrors.
--- Failures are raised as error objects.
 local Source = require "sediment.mirror.source"
 local Target = require "sediment.mirror.target"
 local errors = require "sediment.base.errors"

@@ -1,5 +1,5 @@
 -- Keeps a source that is sent again from undoing later writes of others in a shared, compacted
--- topic. It needs memory for the keys of one partition. Failures are raised as error objects.
+-- topic. It needs memory for the keys of one partition.
 local core = require "sediment.core"
 local origins = require "sediment.mirror.sharing.origins"
 local record_size = require "sediment.topic.record_size"

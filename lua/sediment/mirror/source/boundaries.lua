@@ -1,5 +1,4 @@
 -- Chooses the offsets up to which a pass reads a cluster, so that it splits no transaction.
--- Failures are raised as error objects.
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
 

@@ -1,5 +1,4 @@
 -- Reads the source of a mirror, and tells whether it is still the log that was mirrored.
--- Failures are raised as error objects.
 local Cuts = require "sediment.mirror.source.boundaries"
 local core = require "sediment.core"
 local ends = require "sediment.copy.endpoint"
@@ -59,7 +58,7 @@ end
 ---@param is_urgent? boolean
 function Source:refresh(is_urgent)
   local now = core.monotonic_ms()
-  self.count = must(self.log:count())
+  self.count = self.log:count()
   local is_recent = self.config_ms and now - self.config_ms < CONFIG_MS
   if self.is_cluster and is_recent and not is_urgent then return end
   self.config, self.config_ms = must(self.log.topic:config()), now
@@ -111,7 +110,7 @@ local function digest_of(key, value, timestamp, headers)
 end
 
 local function is_shorter(self, p, position)
-  if must(self.log:latest(p)) >= position then return false end
+  if self.log:latest(p) >= position then return false end
   if not self.is_cluster then return true end
   return not must(self.log.topic:wait(position - 1, DOUBT_MS, p))
 end
@@ -130,7 +129,7 @@ end
 ---@return string
 function Source:judge(p, place)
   if p >= self.count then return "other" end
-  local start, is_short = must(self.log:earliest(p)), is_shorter(self, p, place.position)
+  local start, is_short = self.log:earliest(p), is_shorter(self, p, place.position)
   if not place.last then return is_short and "other" or "unknown" end
   if not is_short then
     local digest = reader.digest_at(self.log, p, place.last, true)
@@ -140,7 +139,7 @@ function Source:judge(p, place)
     if verdict and not has_other_samples(self, p, place) then return verdict end
   end
   if start > place.first then return "rewound" end
-  local is_there = must(self.log:latest(p)) > place.first
+  local is_there = self.log:latest(p) > place.first
   local first = is_there and reader.digest_at(self.log, p, place.first, true)
   return first == place.first_digest and "rewound" or "other"
 end
@@ -195,7 +194,7 @@ end
 function Source:read(p, place, to, records, room, bytes_left)
   if not (self.reading and self.reading.p == p) then
     self:stop_reading()
-    local start = must(self.log:earliest(p))
+    local start = self.log:earliest(p)
     if start > place.position then return nil, start end
     if self.is_cluster then
       open_remote(self, p, place, start, to, records)
@@ -212,7 +211,7 @@ function Source:read(p, place, to, records, room, bytes_left)
     or #records > 0 and records:offset(#records) + 1 or place.position
   local has_gap = position - place.position > #records
   local start =
-    (is_overtaken or has_gap and not self.is_cluster) and must(self.log:earliest(p)) or 0
+    (is_overtaken or has_gap and not self.is_cluster) and self.log:earliest(p) or 0
   if is_over or is_overtaken or start > place.position then self:stop_reading() end
   if start > place.position then return nil, start end
   must(count, bytes, code)

@@ -1,5 +1,4 @@
 -- Searches __sediment_mirrors, which all mirrors of a target write to, and reads no part twice.
--- Failures are raised as error objects.
 local errors = require "sediment.base.errors"
 
 local must = errors.must

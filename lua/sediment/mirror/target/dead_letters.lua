@@ -1,4 +1,4 @@
--- What a mirror does with a record that it cannot deliver. Failures are raised as error objects.
+-- What a mirror does with a record that it cannot deliver.
 local Chunk = require "sediment.mirror.target.chunk"
 local compose_letter = require("sediment.metadata.dead_letter").compose
 

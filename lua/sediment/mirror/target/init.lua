@@ -1,5 +1,4 @@
 -- Writes a mirror's records and its progress to the target, in one transaction.
--- Failures are raised as error objects.
 local Chunk = require "sediment.mirror.target.chunk"
 local Ledger = require "sediment.mirror.target.progress_topic"
 local cluster_configs = require "sediment.topic.cluster_configs"
@@ -93,7 +92,7 @@ function Target.open(store, source, job, reports)
     function wants.tell_limits(why)
       reports.notify("the target has the source's limits, so it may reject records: " .. why)
     end
-    topic, message, code = ends.make_topic(store, name, source.log, path, wants)
+    topic = ends.make_topic(store, name, source.log, path, wants)
   end
   local log = ends.stored(store, must(topic, message, code), name, path)
   local self = setmetatable({
@@ -101,7 +100,7 @@ function Target.open(store, source, job, reports)
     key = Target.key_of(name, job.source_id), is_cluster = log.is_cluster,
     config = must(log.topic:config()), notify = reports.notify, warn = reports.warn, copied = {},
   }, Target)
-  must(ends.check_replicas(topic, name, self.is_cluster and job.config.replication or nil))
+  ends.check_replicas(topic, name, self.is_cluster and job.config.replication or nil)
   self.ledger = Ledger.open(self)
   if job.dead_letter then
     local room = math.min(math.max(source.config["max.message.bytes"], MIB) + MIB, 1024 * MIB)
@@ -141,18 +140,18 @@ end
 --- A record keeps the number of its partition.
 ---@param count integer
 function Target:grow(count)
-  local before = must(self.log:count())
+  local before = self.log:count()
   if before >= count then return end
   local scheduler = not self.is_cluster and core.life(self.store).scheduler
   if scheduler then
     must(tasks.change_topics(scheduler, core.begin_partitions, self.log.topic, count))
   end
   local done, message, code = true, nil, nil ---@type any, string?, string?
-  if not scheduler or must(self.log:count()) < count then
+  if not scheduler or self.log:count() < count then
     done, message, code = self.log.topic:alter { partitions = count }
   end
   -- Another source may have added even more.
-  if not done and must(self.log:count()) < count then errors.fail(code, message) end
+  if not done and self.log:count() < count then errors.fail(code, message) end
   if done and self.source_id then self.notify(GROWN:format(self.name, before, count)) end
 end
 
@@ -163,8 +162,8 @@ function Target:is_empty(ever)
   for _, waits in ipairs { false, ever and self.is_cluster or nil } do
     -- A broker that has just come back may briefly report an older log end.
     if waits then must(self.log.topic:wait(0, DOUBT_MS, 0)) end
-    for p = 0, must(self.log:count()) - 1 do
-      if must(self.log:latest(p)) > (ever and 0 or must(self.log:earliest(p))) then return false end
+    for p = 0, self.log:count() - 1 do
+      if self.log:latest(p) > (ever and 0 or self.log:earliest(p)) then return false end
     end
   end
   return true
@@ -253,8 +252,8 @@ end
 ---@param pause fun(ms: integer)
 ---@param from? integer
 function Target:scan(p, f, pause, from)
-  local to = must(self.log:latest(p))
-  from = from or must(self.log:earliest(p))
+  local to = self.log:latest(p)
+  from = from or self.log:earliest(p)
   for _ = 1, 100 do
     local open = self.is_cluster and kafka().reader or remote.reader
     local reader = must(open(self.log.topic, p, from))

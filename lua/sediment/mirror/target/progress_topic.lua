@@ -1,5 +1,4 @@
 -- The target's topic __sediment_mirrors, which has the progress of its mirrors (FORMAT.md).
--- Failures are raised as error objects.
 --
 -- On a cluster, a mirror first commits a claim under its transactional id. That fences its
 -- predecessor and ends that one's transaction, so the progress before the claim is final.
