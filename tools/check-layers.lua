@@ -53,7 +53,8 @@ local function offence(...)
 end
 
 local function layer_of(path)
-  return path:match "^(lua)/" or path:match "^(store)/" or path:match "^(log)/journal/" or path:match "^(.+)/"
+  return path:match "^(lua)/" or path:match "^(store)/" or path:match "^(log)/journal/"
+    or path:match "^(kafka)/topic/" or path:match "^(.+)/"
 end
 
 local function is_system(header)

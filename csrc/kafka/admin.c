@@ -4,7 +4,7 @@
 #include <stdio.h>
 
 #include "base/mem.h"
-#include "kafka/new_topics.h"
+#include "kafka/topic/new_topics.h"
 #include "kafka/request.h"
 
 enum { TEXT = 300 };

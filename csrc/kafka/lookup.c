@@ -5,7 +5,7 @@
 
 #include "base/mem.h"
 #include "kafka/inner.h"
-#include "kafka/new_topics.h"
+#include "kafka/topic/new_topics.h"
 
 /* ---- the cluster ---- */
 

@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "kafka/topic/id.h"
 #include "lua_kafka/sdkl.h"
 
 /* The strings are kept by the table: nothing may change it while the array is in use. */
@@ -122,6 +123,30 @@ int sdkl_describe(lua_State *L) {
     lua_setfield(L, -2, config.name);
   }
   sdkl_drop_request(r, 0);
+  return 1;
+}
+
+static int ask_for_id(sdk_client *c, const void *topic, sdk_request **out) {
+  return sdk_request_topic_id(c, topic, out);
+}
+
+/* core.topic_id(topic) -> 16 bytes | false if it is not reported | nil, message, code */
+int sdkl_topic_id(lua_State *L) {
+  uint8_t id[SDK_TOPIC_ID_SIZE];
+  lua_settop(L, 1);
+  sdkl_topic *t = sdkl_topic_check(L, 1);
+  if (!sdk_has_topic_ids()) {
+    lua_pushboolean(L, 0);
+    return 1;
+  }
+  const char *name = push_name(L, t);
+  sdkl_request *r = sdkl_new_request(L);
+  int rc = sdkl_question(L, t->store, r, ask_for_id, name);
+  if (rc < 0) return sdml_fail(L, rc);
+  bool has_id = sdk_topic_id_of(r->request, id);
+  sdkl_drop_request(r, 0);
+  if (has_id) lua_pushlstring(L, (const char *)id, sizeof id);
+  else lua_pushboolean(L, 0);
   return 1;
 }
 

@@ -124,6 +124,7 @@ int sdkl_push_record(lua_State *L, const sdk_record *r);       /* offset, key, v
 int sdkl_create_topic(lua_State *L);
 int sdkl_grow_topic(lua_State *L);
 int sdkl_describe(lua_State *L);
+int sdkl_topic_id(lua_State *L);
 int sdkl_set_configs(lua_State *L);
 int sdkl_store_delete_topic(lua_State *L);
 int sdkl_topic_delete_records(lua_State *L);

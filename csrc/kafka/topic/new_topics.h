@@ -1,7 +1,7 @@
 /* The topics that a client has just created. A broker that reports one of them missing has yet to
 ** learn of it, so the request is worth repeating. */
-#ifndef SDM_KAFKA_NEW_TOPICS_H
-#define SDM_KAFKA_NEW_TOPICS_H
+#ifndef SDM_KAFKA_TOPIC_NEW_TOPICS_H
+#define SDM_KAFKA_TOPIC_NEW_TOPICS_H
 
 #include "kafka/client.h"
 

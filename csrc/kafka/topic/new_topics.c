@@ -1,4 +1,4 @@
-#include "kafka/new_topics.h"
+#include "kafka/topic/new_topics.h"
 
 #include "base/clock.h"
 #include "kafka/inner.h"
