@@ -6,6 +6,8 @@
 #include "base/xxh.h"
 
 enum { MAGIC_SIZE = 8, VERSION = 1, BODY = 96, CHECKSUM = 96, USED = 104 };
+/* Earlier releases ignore the marks, and zero them when they write a slot. */
+enum { MARKS = 104, MARKS_CHECKSUM = 120, MARKS_END = 128 };
 static const char MAGIC[MAGIC_SIZE] = "SDMSTATE";
 
 void sdm_state_encode(const sdm_state_file *s, uint8_t slot[SDM_STATE_SLOT]) {
@@ -24,6 +26,15 @@ void sdm_state_encode(const sdm_state_file *s, uint8_t slot[SDM_STATE_SLOT]) {
   sdm_put64(slot + 80, (uint64_t)s->log_start);
   sdm_put64(slot + 88, (uint64_t)s->foreign_end);
   sdm_put64(slot + CHECKSUM, sdm_hash64(slot, BODY));
+  sdm_put64(slot + MARKS, (uint64_t)s->marks.marked_from);
+  sdm_put64(slot + MARKS + 8, s->marks.receives_unmarked ? 1 : 0);
+  sdm_put64(slot + MARKS_CHECKSUM, sdm_hash64(slot, MARKS_CHECKSUM));
+}
+
+static sdm_expiry_marks decode_marks(const uint8_t *p, size_t size) {
+  bool is_valid = size >= MARKS_END && sdm_get64(p + MARKS_CHECKSUM) == sdm_hash64(p, MARKS_CHECKSUM);
+  if (!is_valid) return (sdm_expiry_marks){INT64_MAX, false};
+  return (sdm_expiry_marks){(int64_t)sdm_get64(p + MARKS), sdm_get64(p + MARKS + 8) != 0};
 }
 
 static bool decode_slot(const uint8_t *p, sdm_state_file *out) {
@@ -51,11 +62,13 @@ static bool is_used(const uint8_t *p, size_t size) {
 
 bool sdm_state_decode(const uint8_t *bytes, size_t size, sdm_state_file *out) {
   sdm_state_file s = {0};
-  *out = (sdm_state_file){.purge_floor = -1, .end = -1, .position = -1, .cleaned_end = INT64_MAX, .first_append_ms = -1, .foreign_end = INT64_MAX};
+  *out = (sdm_state_file){.purge_floor = -1, .end = -1, .position = -1, .cleaned_end = INT64_MAX, .first_append_ms = -1, .foreign_end = INT64_MAX,
+                          .marks = {INT64_MAX, false}};
   bool damaged = size > 0 && size < SDM_STATE_BYTES;
   for (size_t at = 0; at < size && at < SDM_STATE_BYTES; at += SDM_STATE_SLOT) {
     size_t have = size - at < USED ? size - at : USED;
     bool valid = have == USED && decode_slot(bytes + at, &s);
+    if (valid) s.marks = decode_marks(bytes + at, size - at);
     if (valid && s.sequence > out->sequence) *out = s;
     damaged = damaged || (!valid && is_used(bytes + at, have));
   }

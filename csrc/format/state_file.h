@@ -12,6 +12,12 @@
 #define SDM_STATE_SLOT 512
 #define SDM_STATE_BYTES (2 * SDM_STATE_SLOT)
 
+/* Where a partition may have tombstones of expiries without their header (format/expired.h). */
+typedef struct sdm_expiry_marks {
+  int64_t marked_from;          /* an earlier release may have written the records before it; INT64_MAX: all */
+  bool receives_unmarked;       /* a mirror or a copy may deliver such tombstones after it too */
+} sdm_expiry_marks;
+
 typedef struct sdm_state_file {
   uint64_t sequence;            /* 0: nothing was ever written */
   bool clean;                   /* closed in order: the log ends at `end`, `position` bytes into its last segment */
@@ -24,6 +30,7 @@ typedef struct sdm_state_file {
   int64_t jitter_ms;            /* that its roll drew */
   int64_t log_start;            /* the log starts here at least: what an import was told, until the store's checkpoint has it */
   int64_t foreign_end;          /* records from here on are Sediment's own, which are of no transaction; 0: all are */
+  sdm_expiry_marks marks;
   bool damaged;                 /* when read: cut, empty, or a slot has bytes and is not valid, which may have been the newer one */
 } sdm_state_file;
 

@@ -169,6 +169,14 @@ enum { SDM_CONDITION_LOCK_AT = 4032 };
 _Static_assert(sizeof(sdm_control) <= SDM_CONDITION_LOCK_AT, "the page has room for the lock");
 static inline sdm_shared_mutex *sdm_control_condition_lock(sdm_control *c) { return (sdm_shared_mutex *)((uint8_t *)c + SDM_CONDITION_LOCK_AT); }
 
+/* The sdm_expiry_marks of sediment.state. The page of an earlier release lacks them. */
+enum { SDM_EXPIRY_MARKS_AT = 4072 };
+typedef struct sdm_shared_marks {
+  _Atomic int64_t marked_from, receives_unmarked;
+} sdm_shared_marks;
+_Static_assert(SDM_CONDITION_LOCK_AT + sizeof(sdm_shared_mutex) <= SDM_EXPIRY_MARKS_AT, "the marks follow the lock");
+static inline sdm_shared_marks *sdm_control_marks(sdm_control *c) { return (sdm_shared_marks *)((uint8_t *)c + SDM_EXPIRY_MARKS_AT); }
+
 /* The last byte of the file is never used for records. It reads as zero after any truncation (os/mapping.h). */
 enum { SDM_END_MARKER = 0xa5, SDM_STAGE_CAPACITY = SDM_STAGE_BYTES - 1 };
 static inline volatile uint8_t *sdm_control_end_marker(sdm_control *c) { return sdm_control_stage(c) + SDM_STAGE_CAPACITY; }

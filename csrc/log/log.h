@@ -255,4 +255,10 @@ int sdm_log_count_segment(sdm_log *l, sdm_segment *s, int64_t *records, int64_t 
 /* sdm_log_latest in a loop over logs. It has just succeeded for `previous`, or that is NULL. A store that is shut down is checked only once. */
 int sdm_log_latest_after(sdm_log *l, const sdm_log *previous, int64_t *offset);
 
+/* Where the log may have expiries without their header. */
+int sdm_log_expiry_marks(sdm_log *l, sdm_expiry_marks *out);
+
+/* Sets `receives_unmarked` durably. */
+int sdm_log_expect_unmarked(sdm_log *l);
+
 #endif

@@ -53,6 +53,11 @@ static int remove_unwritten(sdm_log *l, const sdm_file *f, int rc) {
   return sdm_failure_tell(&why);
 }
 
+static sdm_expiry_marks marks_of(sdm_control *c) {
+  sdm_shared_marks *marks = sdm_control_marks(c);
+  return (sdm_expiry_marks){atomic_load(&marks->marked_from), atomic_load(&marks->receives_unmarked) != 0};
+}
+
 static int write_slot(sdm_log *l, int64_t reserved_end, bool clean) {
   SDM_ASSERT(sdm_lock_is_held(&l->control->metadata));
   sdm_control *c = l->control;
@@ -63,7 +68,7 @@ static int write_slot(sdm_log *l, int64_t reserved_end, bool clean) {
   sdm_state_file s = {.sequence = c->state_sequence + 1, .clean = clean, .reserved_end = reserved_end,
                       .purge_floor = atomic_load(&c->purge_floor), .end = e->sealed_end, .position = e->position,
                       .cleaned_end = atomic_load(&c->cleaned_end), .first_append_ms = e->first_append_ms, .jitter_ms = e->jitter_ms,
-                      .log_start = atomic_load(&c->log_start), .foreign_end = atomic_load(&c->foreign_end)};
+                      .log_start = atomic_load(&c->log_start), .foreign_end = atomic_load(&c->foreign_end), .marks = marks_of(c)};
   bool first = c->state_sequence == 0;
   bool created = first && sdm_fs_info_in(l->fs, l->dir, SDM_STATE_NAME, &(sdm_file_info){0}) == SDM_NOT_FOUND;
   bool is_implied = created && !clean && sdm_end_offset(e) == 0 && s.purge_floor < 0 && reserved_end <= SDM_IMPLIED_RESERVATION;
@@ -174,5 +179,21 @@ int sdm_log_raise_floor(sdm_log *l, int64_t floor) {
   return rc;
 }
 
-
 int sdm_log_raise_cleaned(sdm_log *l, int64_t end) { return raise_durably(l, &l->control->cleaned_end, end); }
+
+/* A read-only process may be using the page of an earlier release, so it reads the file. */
+int sdm_log_expiry_marks(sdm_log *l, sdm_expiry_marks *out) {
+  if (l->writable) {
+    *out = marks_of(l->control);
+    return 0;
+  }
+  sdm_state_file state;
+  int rc = sdm_log_state_read(l->fs, l->dir, &state);
+  if (rc == 0) *out = state.marks;
+  return rc;
+}
+
+int sdm_log_expect_unmarked(sdm_log *l) {
+  int rc = sdm_log_check_writable(l);
+  return rc < 0 ? rc : raise_durably(l, &sdm_control_marks(l->control)->receives_unmarked, 1);
+}

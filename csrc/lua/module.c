@@ -24,6 +24,35 @@ static int core_bounds(lua_State *L) {
   return 4;
 }
 
+static int log_of(lua_State *L, sdm_log **log) {
+  sdml_topic *t = sdml_topic_check(L, 1);
+  int64_t partition = sdml_int(L, 2, 2, "partition");
+  return sdm_topic_log(t->topic, (int32_t)partition, sdml_last_now(t->store), log);
+}
+
+/* core.expiry_marks(topic, partition) -> marked_from, receives_unmarked | nil, message, code */
+static int core_expiry_marks(lua_State *L) {
+  static const int64_t LAST = (int64_t)1 << 53; /* that every Lua has exactly */
+  sdm_log *log;
+  sdm_expiry_marks marks;
+  int rc = log_of(L, &log);
+  if (rc >= 0) rc = sdm_log_expiry_marks(log, &marks);
+  if (rc < 0) return sdml_fail(L, rc);
+  sdml_pushint(L, marks.marked_from < LAST ? marks.marked_from : LAST);
+  lua_pushboolean(L, marks.receives_unmarked);
+  return 2;
+}
+
+/* core.expect_unmarked(topic, partition) -> true | nil, message, code */
+static int core_expect_unmarked(lua_State *L) {
+  sdm_log *log;
+  int rc = log_of(L, &log);
+  if (rc >= 0) rc = sdm_log_expect_unmarked(log);
+  if (rc < 0) return sdml_fail(L, rc);
+  lua_pushboolean(L, 1);
+  return 1;
+}
+
 /* core.forks() -> how many forks lie between the process that loaded the library and this one */
 static int core_forks(lua_State *L) {
   sdml_pushint(L, sdm_fork_count());
@@ -126,6 +155,7 @@ static int core_set_methods(lua_State *L) {
 static void add_functions(lua_State *L) {
   static const luaL_Reg functions[] = {
     { "open", sdml_store_open }, { "open_partition", sdml_partition_open }, { "bounds", core_bounds },
+    { "expiry_marks", core_expiry_marks }, { "expect_unmarked", core_expect_unmarked },
     { "reader", sdml_reader_of_topic }, { "load", sdml_reader_load }, { "life", sdml_store_life },
     { "peek_topic", sdml_store_peek_topic }, { "general_defaults", sdml_store_general_defaults },
     { "begin", sdml_begin }, { "store_of", sdml_store_of }, { "forks", core_forks }, { "set_methods", core_set_methods }, { "isyieldable", core_isyieldable },

@@ -42,6 +42,7 @@ static int write_partition(restore *r, const char *dir, const sdm_uuid *id, cons
                           .purge_floor = m->version ? m->purge_floor : -1,
                           .cleaned_end = m->cleaned_end,
                           .foreign_end = m->foreign_end,
+                          .marks = {.marked_from = end}, /* The manifest does not have them. */
                           .first_append_ms = -1,
                           .log_start = m->log_start};
   sdm_epoch epoch = {(int32_t)m->leader_epoch, m->log_start};

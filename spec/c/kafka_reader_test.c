@@ -8,7 +8,7 @@
 
 #include "base/mem.h"
 #include "kafka/lookup.h"
-#include "kafka/new_topics.h"
+#include "kafka/topic/new_topics.h"
 #include "test.h"
 
 #define ERR(name) RD_KAFKA_RESP_ERR_##name

@@ -266,6 +266,7 @@ static int read_open(backup *b) {
   int rc = b->log->writable ? sdm_log_flush_to_disk(b->log, &b->cfg, b->now, &b->durable) : 0;
   b->durable = atomic_load(&b->log->control->durable_end);
   if (rc == 0) rc = read_end(b);
+  if (rc == 0) rc = sdm_log_expiry_marks(b->log, &b->state.marks);
   if (rc < 0) return rc;
   look_after(b);
   if (b->end.active_base == b->segments[b->count - 1]->base_offset) return 0;

@@ -1,0 +1,192 @@
+-- Recognizes the expiry tombstones of releases before 0.5.0, which lack the header
+-- sediment.expired. Such a tombstone is dated at the deadline of an earlier value of its key.
+--
+-- Each partition saves where it may have some (csrc/log/FORMAT.md), so that this rule and its cost
+-- apply nowhere else.
+local core = require "sediment.core"
+local errors = require "sediment.base.errors"
+local expired = require "sediment.metadata.expired"
+local record_size = require "sediment.topic.record_size"
+
+local must = errors.must
+
+local unmarked = {}
+
+local NO_LIMIT = 2 ^ 62 -- of message.timestamp.before.max.ms
+local LEAST_STALE = 10000 -- entries, before an index is worth building again
+
+-- ---- where they can be ----
+
+-- Returns the offset from which maintenance has marked its tombstones, and whether a mirror or a
+-- copy may deliver unmarked ones after it.
+local function marks_of(topic, p)
+  local marked_from, receives_unmarked, code = core.expiry_marks(topic, p)
+  must(marked_from, receives_unmarked, code)
+  return marked_from, receives_unmarked
+end
+
+--- Whether a partition of a local topic may have one at an offset or after it.
+---@param topic any
+---@param p integer
+---@param offset integer
+---@return boolean
+function unmarked.are_possible(topic, p, offset)
+  local marked_from, receives_unmarked = marks_of(topic, p)
+  return offset < marked_from or receives_unmarked
+end
+
+--- Whether an earlier release has written that part of a local partition.
+---@param topic any
+---@param p integer
+---@param offset integer
+---@return boolean
+function unmarked.is_before_upgrade(topic, p, offset) return offset < (marks_of(topic, p)) end
+
+--- Saves that a local partition may get some from now on. Call it before they are appended.
+---@param topic any
+---@param p integer
+function unmarked.expect(topic, p) must(core.expect_unmarked(topic, p)) end
+
+-- ---- the rule ----
+
+--- Whether a tombstone's timestamp is that of a value's expiry. Some configs keep maintenance from
+--- using the deadline.
+---@param config table the topic's
+---@param timestamp integer
+---@param value { deadline: integer, timestamp: integer }
+---@return boolean
+function unmarked.is_dated_for(config, timestamp, value)
+  if timestamp == value.deadline then return true end
+  if config["remote.storage.enable"] and timestamp == value.timestamp then return true end
+  if timestamp < value.deadline then return false end
+  return config["message.timestamp.type"] == "LogAppendTime"
+    or (config["message.timestamp.before.max.ms"] or NO_LIMIT) < NO_LIMIT
+end
+
+-- ---- the index ----
+
+--- The times at which a topic's expiries are dated. It covers all partitions, because a tombstone
+--- is repeated in each one that has had its key. It needs memory for each record with a deadline.
+---@class sediment.unmarked_index
+---@field topic any of a local store or a cluster
+---@field dates table<string, true> by timestamp and key
+---@field size integer of `dates`
+---@field first_size? integer after the first pass
+---@field values table<integer, table<string, table>> by partition, each key's value with a deadline
+---@field positions table<integer, integer>
+---@field first_gaps table<integer, integer>
+---@field goals? table<integer, integer> the log ends of the pass in progress
+---@field covered table<integer, integer> those of the last complete pass
+local Index = {}
+Index.__index = Index
+
+local function clear(self)
+  self.dates, self.size, self.first_size = {}, 0, nil
+  self.values, self.positions, self.first_gaps, self.covered = {}, {}, {}, {}
+end
+
+---@param topic any
+---@return sediment.unmarked_index
+function unmarked.index(topic)
+  local self = setmetatable({ topic = topic }, Index)
+  clear(self)
+  return self
+end
+
+local function date_of(key, timestamp) return ("%d "):format(timestamp) .. key end
+
+local function add_date(self, key, timestamp)
+  local date = date_of(key, timestamp)
+  if not self.dates[date] then self.size = self.size + 1 end
+  self.dates[date] = true
+end
+
+local function add_record(self, config, values, key, value, timestamp, headers)
+  local deadline = value and headers and core.deadline(headers)
+  local previous = values[key]
+  values[key] = deadline and { deadline = deadline, timestamp = timestamp } or nil
+  if deadline then return add_date(self, key, deadline) end
+  if value then return end
+
+  -- A mirror's source and its target each append a tombstone for the same expiry.
+  if expired.is_marked(value, headers) then return add_date(self, key, timestamp) end
+  if previous and unmarked.is_dated_for(config, timestamp, previous) then
+    add_date(self, key, timestamp)
+  end
+end
+
+-- Returns how many of `most` offsets are left.
+local function read_partition(self, config, p, most, pace)
+  local position = math.max(self.positions[p] or 0, must(self.topic:earliest(p)))
+  local to = math.min(self.goals[p], position + most)
+  if position >= to then
+    self.positions[p] = position
+    return most
+  end
+
+  local left, range = most - (to - position), { partition = p, from = position, to = to }
+  self.values[p] = self.values[p] or {}
+  for offset, key, value, timestamp, headers in self.topic:records(range) do
+    if offset > position then self.first_gaps[p] = self.first_gaps[p] or position end
+    if key then add_record(self, config, self.values[p], key, value, timestamp, headers) end
+    position = offset + 1
+    self.positions[p] = position
+    if pace then pace(record_size(key, value, headers)) end
+  end
+  if position < to then self.first_gaps[p] = self.first_gaps[p] or position end
+  self.positions[p] = to
+  return left
+end
+
+local function begin_pass(self)
+  -- The entries of records that have left the log would otherwise pile up.
+  if self.first_size and self.size > 2 * self.first_size + LEAST_STALE then clear(self) end
+  local goals = {}
+  for p = 0, must(self.topic:partitions()) - 1 do goals[p] = must(self.topic:latest(p)) end
+  self.goals = goals
+end
+
+--- Reads at most `most` further offsets. Returns whether it has reached the log ends.
+---@param most number
+---@param pace? fun(bytes: integer) is called after each record
+---@return boolean
+function Index:update(most, pace)
+  if not self.goals then begin_pass(self) end
+  local config, goals = must(self.topic:config()), self.goals --[[@as table]]
+  for p = 0, #goals do
+    most = read_partition(self, config, p, most, pace)
+    if self.positions[p] < goals[p] then return false end
+  end
+  self.covered, self.goals, self.first_size = goals, nil, self.first_size or self.size
+  return true
+end
+
+--- Whether it can decide about the tombstone at an offset of its topic.
+---@param p integer
+---@param offset integer
+---@return boolean
+function Index:covers(p, offset) return offset < (self.covered[p] or 0) end
+
+--- Whether a tombstone is dated for an expiry that the topic shows. It may be another topic's.
+---@param tombstone { key: string, timestamp: integer }
+---@return boolean
+function Index:is_expiry(tombstone)
+  return self.dates[date_of(tombstone.key, tombstone.timestamp)] == true
+end
+
+--- Whether compaction has removed what would show that a tombstone of a local topic is an expiry.
+--- Earlier releases take it for one.
+---@param p integer
+---@param tombstone { offset: integer, headers: table? }
+---@return boolean
+function Index:is_doubtful(p, tombstone)
+  local offset = tombstone.offset
+  if tombstone.headers or offset < (self.first_gaps[p] or math.huge) then return false end
+  if not unmarked.is_before_upgrade(self.topic, p, offset) then return false end
+  if not must(self.topic:config())["key.expiry"] then return false end
+  local start, log_end, code, cleaned_end = core.bounds(self.topic, p)
+  must(start, log_end, code)
+  return offset < cleaned_end
+end
+
+return unmarked
