@@ -6,6 +6,7 @@
 #include "lua/table/map.h"
 #include "os/fs.h"
 #include "os/host.h"
+#include "store/topic.h"
 #include "os/signals.h"
 
 /* core.bounds(topic, partition) -> log start offset, log end offset, purge floor, end of what may be rewritten | nil, message, code */
