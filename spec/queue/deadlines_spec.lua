@@ -1,5 +1,5 @@
 -- The deadlines that a queue remembers do not accumulate, however its workers run.
-local expiry = require "sediment.queue.expiry"
+local expiry = require "sediment.queue.take.old_expiries"
 local fixture = require "queue.fixture"
 local support = require "support"
 

@@ -170,7 +170,7 @@ describe("operating a queue", function()
   it("counts and erases a task that a worker moves during the scan", function()
     assert(topic:alter { cleanup_policy = "compact" })
     add "a b"
-    local queue, layout = open(), require "sediment.queue.layout"
+    local queue, layout = open(), require "sediment.queue.state.layout"
     local a, b, due_ms, head = take(queue), take(queue), 10000, layout.task_head
     finally(function() layout.task_head = head end)
     local function move_during_scan(task)

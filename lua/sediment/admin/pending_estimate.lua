@@ -3,7 +3,7 @@ local Scheduler = require "sediment.scheduler"
 local State = require "sediment.queue.state"
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
-local layout = require "sediment.queue.layout"
+local layout = require "sediment.queue.state.layout"
 local write_rate = require "sediment.admin.write_rate"
 
 local PER_TASK = 200

@@ -1,6 +1,6 @@
 -- The queues of a local store, for monitoring and for the commands that affect them.
 -- Failures are raised as error objects.
-local Reader = require "sediment.queue.reader"
+local Reader = require "sediment.queue.state.reader"
 local Scheduler = require "sediment.scheduler"
 local State = require "sediment.queue.state"
 local call = require "sediment.admin.call"
@@ -8,12 +8,12 @@ local check = require "sediment.base.check"
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
 local groups = require "sediment.local.groups"
-local layout = require "sediment.queue.layout"
+local layout = require "sediment.queue.state.layout"
 local membership = require "sediment.local.group"
 local offsets = require "sediment.local.offsets"
 local queue_commit = require "sediment.metadata.queue_commit"
 local queue_group = require "sediment.queue.group"
-local redelivery = require "sediment.queue.redelivery"
+local redelivery = require "sediment.queue.dead_letters.redelivery"
 local repairs = require "sediment.queue.repairs"
 local stats_of = require "sediment.queue.stats"
 

@@ -1,9 +1,9 @@
 -- What a worker does with the task that it has taken. The task's key is the token of its lease:
 -- every move changes it, so a worker that finds the key still has the task.
-local Edit = require "sediment.queue.edit"
+local Edit = require "sediment.queue.state.edit"
 local core = require "sediment.core"
 local dead_letters = require "sediment.queue.dead_letters"
-local layout = require "sediment.queue.layout"
+local layout = require "sediment.queue.state.layout"
 local range = require "sediment.table.shared.range"
 
 local lease = {}
@@ -84,7 +84,7 @@ end
 Lease.FENCED = FENCED
 
 ---@param state sediment.queue.state
----@param claim sediment.queue.claim
+---@param claim sediment.queue.take.claim
 ---@return sediment.task
 function lease.new_task(state, claim)
   local own = setmetatable({

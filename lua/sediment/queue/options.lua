@@ -1,7 +1,7 @@
 -- The options of store:queue and of a queue's methods.
 local check = require "sediment.base.check"
 local core = require "sediment.core"
-local layout = require "sediment.queue.layout"
+local layout = require "sediment.queue.state.layout"
 local usage = require "sediment.base.usage"
 
 local options = {}

@@ -1,10 +1,10 @@
 -- queue:stats. It only reads, so a read-only store has it too.
 -- Failures are raised as error objects.
-local Reader = require "sediment.queue.reader"
+local Reader = require "sediment.queue.state.reader"
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
-local layout = require "sediment.queue.layout"
-local redelivery = require "sediment.queue.redelivery"
+local layout = require "sediment.queue.state.layout"
+local redelivery = require "sediment.queue.dead_letters.redelivery"
 
 local must = errors.must
 

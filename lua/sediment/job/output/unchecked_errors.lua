@@ -1,6 +1,6 @@
 -- Warns when an exactly-once job continues after a failed write. Lua cannot show whether the script
 -- has looked at the result, and one that has must keep working, so this is no error.
-local is_answer = require("sediment.transaction.lapses").is_answer
+local is_answer = require("sediment.transaction.unchecked_errors").is_answer
 local transient = require "sediment.base.transient"
 
 local lapses = {}

@@ -1,7 +1,7 @@
 -- Keeps a queue's state small, and its tasks few while the disk is full.
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
-local layout = require "sediment.queue.layout"
+local layout = require "sediment.queue.state.layout"
 local space = require "sediment.local.space"
 local transient = require "sediment.base.transient"
 
@@ -57,7 +57,7 @@ end
 --- Call when a claim has taken no new record for want of space. Returns the failure, unless there
 --- is none to take.
 ---@param state sediment.queue.state
----@param claim sediment.queue.claim
+---@param claim sediment.queue.take.claim
 ---@return string? message
 function disk.stall(state, claim)
   state.is_stalled, state.until_measure = true, 0

@@ -1,15 +1,15 @@
 -- queue:work. Under a scheduler, one coroutine waits for tasks and renews their leases. It starts a
 -- *runner* for each, which takes further tasks while there are any. So idle workers cost nothing,
 -- and in nginx each task has a timer of its own.
-local Outage = require "sediment.queue.outage"
+local Outage = require "sediment.queue.work.outage"
 local Scheduler = require "sediment.scheduler"
 local core = require "sediment.core"
-local finish_late = require "sediment.queue.finish_late"
-local lapses = require "sediment.transaction.lapses"
+local finish_late = require "sediment.queue.work.late_ack"
+local lapses = require "sediment.transaction.unchecked_errors"
 local lease = require "sediment.queue.lease"
 local open = require "sediment.queue.open"
-local pool = require "sediment.queue.pool"
-local reason_of = require "sediment.queue.reason"
+local pool = require "sediment.queue.work.suspect_lock"
+local reason_of = require "sediment.queue.failure_text"
 local take = require "sediment.queue.take"
 local transient = require "sediment.base.transient"
 
@@ -44,7 +44,7 @@ local UNFINISHED = "the store was closed before the task was acknowledged"
 ---@field renew_ms number when a lease must next be renewed
 ---@field paused_ms number nothing is taken before this, after a failure
 ---@field logged_ms number of the last failure of `f` that was logged
----@field outage sediment.queue.outage
+---@field outage sediment.queue.work.outage
 ---@field streak? table without a scheduler: the tasks that it has postponed in a row
 ---@field closed boolean
 ---@field is_interrupted fun(): any

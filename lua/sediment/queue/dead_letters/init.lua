@@ -1,12 +1,12 @@
 -- Writes a queue's dead letters. Failures are raised as error objects.
-local Reader = require "sediment.queue.reader"
+local Reader = require "sediment.queue.state.reader"
 local bytes = require "sediment.base.bytes"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
 local dead_letter = require "sediment.metadata.dead_letter"
 local errors = require "sediment.base.errors"
 local last_header = require "sediment.metadata.last_header"
-local layout = require "sediment.queue.layout"
+local layout = require "sediment.queue.state.layout"
 local raise_limits = require "sediment.topic.size_limits"
 local record_size = require "sediment.topic.record_size"
 local tasks = require "sediment.scheduler.tasks"
@@ -79,7 +79,7 @@ local function letters_for(edit, name, records, reason)
   return letters, topic
 end
 
----@param edit sediment.queue.edit
+---@param edit sediment.queue.state.edit
 ---@param name string of the topic
 ---@param records table[]
 ---@param reason string
@@ -91,7 +91,7 @@ function dead_letters.add(edit, name, records, reason)
 end
 
 --- Logs a dead letter that no worker has asked for.
----@param edit sediment.queue.edit
+---@param edit sediment.queue.state.edit
 ---@param record table
 ---@param reason string
 function dead_letters.warn(edit, record, reason)
@@ -100,7 +100,7 @@ end
 
 --- Adds a record that is too large for a transaction. The letter is durable before the
 --- cursor passes the record, so a crash between the two can repeat it.
----@param edit sediment.queue.edit
+---@param edit sediment.queue.state.edit
 ---@param name string
 ---@param record table
 ---@param size integer

@@ -1,12 +1,12 @@
 -- Takes a task, and waits for one.
-local Edit = require "sediment.queue.edit"
-local choose = require "sediment.queue.claim"
-local clock = require "sediment.queue.clock"
+local Edit = require "sediment.queue.state.edit"
+local choose = require "sediment.queue.take.claim"
+local clock = require "sediment.queue.state.clock"
 local core = require "sediment.core"
-local disk = require "sediment.queue.disk"
+local disk = require "sediment.queue.state.disk"
 local errors = require "sediment.base.errors"
 local group = require "sediment.queue.group"
-local layout = require "sediment.queue.layout"
+local layout = require "sediment.queue.state.layout"
 local lease = require "sediment.queue.lease"
 local remote = require "sediment.local.remote"
 local waits = require "sediment.local.waits"
@@ -99,7 +99,7 @@ end
 --- `owner` is closed or interrupted. The next try reports any failure.
 ---@param state sediment.queue.state
 ---@param ends any[]
----@param claim sediment.queue.claim of the last try
+---@param claim sediment.queue.take.claim of the last try
 ---@param timeout_ms number
 ---@param owner table as for waits.any
 ---@return any

@@ -1,13 +1,13 @@
 -- Chooses and leases the records of one task: due retries first, then delayed records that are due,
 -- then new ones. Failures are raised as error objects.
-local backlog = require "sediment.queue.backlog"
+local backlog = require "sediment.queue.take.backlog"
 local dead_letters = require "sediment.queue.dead_letters"
-local layout = require "sediment.queue.layout"
+local layout = require "sediment.queue.state.layout"
 
 local LEASE_EXPIRED = "the lease of attempt %d expired; its worker has crashed or was too slow"
 local ENTRY_BYTES = 100 -- Each entry also costs its key.
 
----@class sediment.queue.claim
+---@class sediment.queue.take.claim
 ---@field options sediment.queue.options
 ---@field now integer
 ---@field max integer
@@ -144,10 +144,10 @@ local function take_new(edit, claim, request, counts)
   end
 end
 
----@param edit sediment.queue.edit
+---@param edit sediment.queue.state.edit
 ---@param options sediment.queue.options
 ---@param request sediment.queue.request
----@return sediment.queue.claim
+---@return sediment.queue.take.claim
 return function(edit, options, request)
   local records, counts = {}, edit:read_counts()
   local claim = edit.state.spare_claim or {}

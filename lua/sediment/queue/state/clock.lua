@@ -1,10 +1,10 @@
 -- Corrects the times that a queue has saved while the clock was ahead. The timestamp of a task's
 -- record says when its lease or pause was granted, and thus for how long. Failures are raised as
 -- error objects.
-local Edit = require "sediment.queue.edit"
+local Edit = require "sediment.queue.state.edit"
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
-local layout = require "sediment.queue.layout"
+local layout = require "sediment.queue.state.layout"
 
 local must = errors.must
 
@@ -67,7 +67,7 @@ local function correct_all(state, prefix, before)
 end
 
 --- Declares that no task was written after this time.
----@param edit sediment.queue.edit
+---@param edit sediment.queue.state.edit
 function clock.begin(edit)
   edit:set_count("latest_ms", math.max(1, edit.now))
   edit:set_count("before_gap_ms", 0)

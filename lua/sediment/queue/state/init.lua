@@ -1,11 +1,11 @@
 -- What the handles of one queue share in a process: its table, its readers and its place in the
 -- group. Failures are raised as error objects.
-local Reader = require "sediment.queue.reader"
+local Reader = require "sediment.queue.state.reader"
 local Scheduler = require "sediment.scheduler"
 local bytes = require "sediment.base.bytes"
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
-local layout = require "sediment.queue.layout"
+local layout = require "sediment.queue.state.layout"
 local open_table = require "sediment.local.table"
 local transaction = require "sediment.local.transaction"
 
@@ -25,7 +25,7 @@ local TURN_MS, REPEAT_MS = 1, 60000
 ---@field table table the shared table of that topic
 ---@field topic? sediment.topic|false false while it is missing
 ---@field id string the topic's, in hexadecimal
----@field readers sediment.queue.reader[]
+---@field readers sediment.queue.state.reader[]
 ---@field config? table<string, any> the topic's
 ---@field config_version? number
 ---@field has_expiry? boolean

@@ -1,12 +1,12 @@
 -- The dead letters that have not been offered again: counting, erasing and offering them. They are
 -- in every topic that a worker has written some to. Failures are raised as error objects.
-local Edit = require "sediment.queue.edit"
-local Reader = require "sediment.queue.reader"
+local Edit = require "sediment.queue.state.edit"
+local Reader = require "sediment.queue.state.reader"
 local bytes = require "sediment.base.bytes"
 local core = require "sediment.core"
 local dead_letters = require "sediment.queue.dead_letters"
 local errors = require "sediment.base.errors"
-local layout = require "sediment.queue.layout"
+local layout = require "sediment.queue.state.layout"
 local record_size = require "sediment.topic.record_size"
 
 local must = errors.must

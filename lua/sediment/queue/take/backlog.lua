@@ -3,8 +3,8 @@
 local core = require "sediment.core"
 local dead_letters = require "sediment.queue.dead_letters"
 local errors = require "sediment.base.errors"
-local expiry = require "sediment.queue.expiry"
-local layout = require "sediment.queue.layout"
+local expiry = require "sediment.queue.take.old_expiries"
+local layout = require "sediment.queue.state.layout"
 local record_size = require "sediment.topic.record_size"
 local renewal = require "sediment.metadata.renewal"
 
@@ -109,9 +109,9 @@ local function read(edit, claim, reader, cursor, offset, cleaned)
   return offset, doubt, last and last.offset + 1 == offset and last.timestamp or -1
 end
 
----@param edit sediment.queue.edit
----@param claim sediment.queue.claim
----@param reader sediment.queue.reader
+---@param edit sediment.queue.state.edit
+---@param claim sediment.queue.take.claim
+---@param reader sediment.queue.state.reader
 function backlog.take(edit, claim, reader)
   local may_be_read = reader.from >= reader.position
   if may_be_read and reader.from == reader.topic:latest(reader.partition) then return end

@@ -1,14 +1,14 @@
 -- Reads a partition ahead of a queue's cursor. Opening a reader costs more than a take, and a
 -- transaction may run again, so records stay here until the cursor has passed them.
 local core = require "sediment.core"
-local layout = require "sediment.queue.layout"
+local layout = require "sediment.queue.state.layout"
 local record_tables = require "sediment.consumer.record_tables"
 
 local AHEAD, AHEAD_BYTES = 128, 32 * 1024
 local FAR = 256 -- Opening another reader is cheaper than reading past this many records.
 local MOST_OPEN = 64 -- Each reader may hold a descriptor.
 
----@class sediment.queue.reader
+---@class sediment.queue.state.reader
 ---@field topic sediment.topic
 ---@field name string
 ---@field partition integer
@@ -27,7 +27,7 @@ Reader.__index = Reader
 ---@param topic sediment.topic
 ---@param name string
 ---@param p integer
----@return sediment.queue.reader
+---@return sediment.queue.state.reader
 function Reader.new(topic, name, p)
   return setmetatable({
     topic = topic, name = name, partition = p, key = layout.cursor_key(p), from = -1,

@@ -1,10 +1,10 @@
 -- Finishes a task whose work has succeeded after another worker took it. Its records may have been
 -- split or joined with others since, so each is removed from wherever it is now.
 local errors = require "sediment.base.errors"
-local layout = require "sediment.queue.layout"
+local layout = require "sediment.queue.state.layout"
 local lazy = require "sediment.base.lazy"
 
-local redelivery = lazy.require "sediment.queue.redelivery"
+local redelivery = lazy.require "sediment.queue.dead_letters.redelivery"
 local repairs = lazy.require "sediment.queue.repairs"
 
 local function place_of(record) return ("%d %d"):format(record.partition, record.offset) end

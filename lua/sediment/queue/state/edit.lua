@@ -3,13 +3,13 @@
 local check = require "sediment.base.check"
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
-local layout = require "sediment.queue.layout"
+local layout = require "sediment.queue.state.layout"
 local range = require "sediment.table.shared.range"
 local transient = require "sediment.base.transient"
 
 local KEY_BYTES = 200 -- A task also writes its key twice, and a cursor.
 
----@class sediment.queue.edit
+---@class sediment.queue.state.edit
 ---@field state sediment.queue.state
 ---@field table any
 ---@field tx sediment.transaction

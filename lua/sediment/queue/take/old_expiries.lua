@@ -1,9 +1,9 @@
 -- Recognizes the tombstones that maintenance appends for expired records. They look like any other,
 -- so the queue remembers the deadline of each key until its next record.
-local Edit = require "sediment.queue.edit"
+local Edit = require "sediment.queue.state.edit"
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
-local layout = require "sediment.queue.layout"
+local layout = require "sediment.queue.state.layout"
 
 local must = errors.must
 
@@ -45,7 +45,7 @@ local function is_expiry(edit, tombstone, value)
 end
 
 --- Call for each record that the cursor passes. Returns whether it is such a tombstone.
----@param edit sediment.queue.edit
+---@param edit sediment.queue.state.edit
 ---@param record table
 ---@param doubt integer see sediment.queue.cursor
 ---@return boolean
@@ -106,7 +106,7 @@ local function check_some(edit, positions, most)
 end
 
 --- Forgets some deadlines that get no further tombstone, as when retention has deleted the record.
----@param edit sediment.queue.edit
+---@param edit sediment.queue.state.edit
 ---@param positions table<integer, { start: integer, log_end: integer, cursor: integer }>
 function expiry.forget_old(edit, positions)
   local state, most = edit.state, expiry.MOST_CHECKED
