@@ -63,7 +63,7 @@ describe("the table layer", function()
   it("rejects an incomplete log adapter", function()
     local _, store = of.begin()
     local log = assert(store:table "t").log
-    for _, name in ipairs { "cut", "append", "knows_topic_ids", "snapshot_open" } do
+    for _, name in ipairs { "cut", "append", "pins_topic", "snapshot_open" } do
       local lacking = setmetatable({ [name] = 0 }, { __index = log })
       assert.error_matches(function() backend.check(lacking, { snapshot_name = "s" }) end,
         "lacks the %a+ " .. name)

@@ -14,7 +14,7 @@ local waits = require "sediment.local.waits"
 
 local log = {
   has_conditional_append = true, waits_on_network = false,
-  knows_topic_ids = true, reports_compaction = true,
+  pins_topic = true, reports_compaction = true,
   life = core.life, now = core.now, partitioner = core.partitioner,
   bounds = core.bounds, bounds_sum = core.bounds_sum, load = core.load,
   check_topic = core.check_in_place,
@@ -45,15 +45,15 @@ function log.changed_config(topic, known)
 end
 
 -- The end of one partition is never inside a transaction.
-function log.cut(state, count, _, may_omit)
+function log.cut(tbl, count, _, may_omit)
   if may_omit and count == 1 then return NO_CUT end
-  return core.cut(state.topic, count)
+  return core.cut(tbl.topic, count)
 end
 
-function log.hides_partial_round(state, positions)
-  if state.life.closed then return false end
-  for p = 0, state.partitions - 1 do
-    if core.has_transaction(state.topic, p, positions[p] or 0) then return true end
+function log.hides_partial_round(tbl, positions)
+  if tbl.life.closed then return false end
+  for p = 0, tbl.partitions - 1 do
+    if core.has_transaction(tbl.topic, p, positions[p] or 0) then return true end
   end
   return false
 end
@@ -78,17 +78,17 @@ end
 
 local table_append = core.table_append
 
-function log.append(state, key, value, options, since, preferred)
+function log.append(tbl, key, value, options, since, preferred)
   if not (options or since or append_queue[1]) then
-    return table_append(state.topic, key, value, nil, nil, state.map, preferred)
+    return table_append(tbl.topic, key, value, nil, nil, tbl.map, preferred)
   end
-  local topic, repeats = state.topic, since and since.repeats
+  local topic, repeats = tbl.topic, since and since.repeats
   local syncs = options and options.sync == true
-  if not syncs or state.scheduler:mode("put{sync=true}", "wait") == "block" then
+  if not syncs or tbl.scheduler:mode("put{sync=true}", "wait") == "block" then
     if append_queue[1] then
       first_use.make_way(topic, { { key = key, value = value } }, options, preferred, repeats)
     end
-    return table_append(topic, key, value, options, since, state.map, preferred, repeats)
+    return table_append(topic, key, value, options, since, tbl.map, preferred, repeats)
   end
   return waits.write {
     topic = topic, partition = options.partition or preferred or nil, others = repeats,
@@ -100,9 +100,9 @@ function log.append(state, key, value, options, since, preferred)
   }
 end
 
-function log.wait_any(list, timeout_ms, state)
-  return waits.any(state.scheduler, list, timeout_ms, state,
-    list.has_changed or function() return state.topic:partitions() ~= #list / 3 end)
+function log.wait_any(list, timeout_ms, tbl)
+  return waits.any(tbl.scheduler, list, timeout_ms, tbl,
+    list.has_changed or function() return tbl.topic:partitions() ~= #list / 3 end)
 end
 
 --- store:table. The library's own tables pass a scheduler, since they must not yield.

@@ -12,7 +12,7 @@ local backend = {}
 ---@class sediment.table.log
 ---@field has_conditional_append boolean `append` honors `since`
 ---@field waits_on_network boolean any call can block or yield, and the table can close meanwhile
----@field knows_topic_ids boolean a handle never reads a later topic of the same name
+---@field pins_topic boolean a handle never reads a later topic of the same name
 ---@field reports_compaction boolean `bounds` has an exact purge floor and cleaned end
 ---@field life fun(store: any): { closed: boolean }
 ---@field now fun(store: any): integer
@@ -29,9 +29,9 @@ local backend = {}
 ---@field changed_config fun(topic: any, version: any): table?, any
 --- Returns false if the number of partitions has changed. `shown(p)` is the published position.
 --- With `may_omit`, the cut is empty if reading to the end is just as atomic.
----@field cut fun(state: table, count: integer, shown: function, may_omit?: boolean): ...
+---@field cut fun(tbl: table, count: integer, shown: function, may_omit?: boolean): ...
 --- Whether a round that began at `positions` and failed must hide the records that it has applied.
----@field hides_partial_round fun(state: table, positions: table, has_raised?: boolean): boolean
+---@field hides_partial_round fun(tbl: table, positions: table, has_raised?: boolean): boolean
 --- Stops before `to`. With `latest`, it returns only the last record of each key.
 --- It may call a sixth argument each second while it waits for the network. A seventh is an
 --- allowance (allowance.lua), which only a log with `timeout_ms` gets.
@@ -44,9 +44,9 @@ local backend = {}
 --- The list has a topic, a partition and an offset for each place to wait at.
 ---@field wait_any fun(list: table, timeout_ms: number, state: table): ...
 ---@field map_open fun(topic: any): ... the file of a shared table
----@field update_shared fun(state: table, finish: boolean): ... applies new records to that file
+---@field update_shared fun(tbl: table, finish: boolean): ... applies new records to that file
 ---@field direct table|false short paths for writes to that file (shared/direct.lua)
----@field read_at? fun(state: table, read_ms: integer): number needed without `reports_compaction`
+---@field read_at? fun(tbl: table, read_ms: integer): number needed without `reports_compaction`
 --- Needed with `waits_on_network`. It changes when this process writes to the topic.
 ---@field own_writes? fun(name: string): integer
 --- For lookout.lua, where updates cost traffic.
@@ -58,7 +58,7 @@ local backend = {}
 ---@field snapshot_begin? function
 
 local CAPABILITIES = {
-  "has_conditional_append", "waits_on_network", "knows_topic_ids", "reports_compaction",
+  "has_conditional_append", "waits_on_network", "pins_topic", "reports_compaction",
 }
 local FUNCTIONS = {
   "life", "now", "open_topic", "partitioner", "bounds", "bounds_sum", "cut", "hides_partial_round",
@@ -86,20 +86,20 @@ end
 ---@return nil, string, string
 function backend.closed() return nil, "the table was closed during the update", "closed" end
 
-local function finish_call(state, ok, ...)
-  if state.closed or state.life.closed then return backend.closed() end
+local function finish_call(tbl, ok, ...)
+  if tbl.closed or tbl.life.closed then return backend.closed() end
   if ok then return ... end
   error(..., 0)
 end
 
---- Calls `f(state, ...)`, which must run no callback of the program. If another coroutine closes
+--- Calls `f(tbl, ...)`, which must run no callback of the program. If another coroutine closes
 --- the table while `f` waits for the network, `f` raises an error. That becomes the code `closed`.
----@param state table
+---@param tbl table
 ---@param f function
 ---@return any ...
-function backend.unless_closed(state, f, ...)
-  if not state.log.waits_on_network then return f(state, ...) end
-  return finish_call(state, pcall(f, state, ...))
+function backend.unless_closed(tbl, f, ...)
+  if not tbl.log.waits_on_network then return f(tbl, ...) end
+  return finish_call(tbl, pcall(f, tbl, ...))
 end
 
 return backend

@@ -49,7 +49,7 @@ local fields = {}
 --- offsets.lua:
 ---@field returned sediment.table.rules.returned_offsets
 --- scheduling.lua:
----@field allowance sediment.table.update.fetch_timeout|false
+---@field fetch_timeout sediment.table.update.fetch_timeout|false
 ---@field follower thread|false the coroutine that follows the topic
 ---@field retry sediment.retry|false of a table that follows it
 ---@field updates_on_read boolean nothing follows the topic in the background any more
@@ -64,7 +64,7 @@ local fields = {}
 ---@field follow boolean
 ---@field prefix string|false
 ---@field is_open boolean whether anyone can read it yet
----@field unyielding_job table stands in for a turn where nothing can yield
+---@field unlocked_update table stands in for a turn where nothing can yield
 --- memory/contents.lua:
 ---@field values table<string, any>
 ---@field live integer the number of values
@@ -86,12 +86,12 @@ local fields = {}
 ---@field read_at table<integer, number> when the last round began
 ---@field summary integer|false log.bounds_sum at that time
 --- memory/lending.lua:
----@field lent table<string, any>
+---@field edited table<string, any>
 ---@field texts table<string, string>|false
 --- memory/published.lua:
 ---@field before sediment.table.before|false
 --- memory/queue.lua:
----@field queues table|false
+---@field cursors table|false
 --- memory/reclaimed.lua:
 ---@field searches table<integer, sediment.table.search>|false
 --- snapshot.lua:
@@ -155,7 +155,7 @@ function fields.new(from, topic)
     verified_ms = core.monotonic_ms(), is_current = false, current_sum = false,
     kv = false, retention = false, unchecked = 0, longest_ttl = 0,
     returned = offsets.new(), updates_on_read = false, watchers = false, current_ms = -math.huge,
-    lookout = false, vigil = false, allowance = false, has_callbacks = false, follower = false,
+    lookout = false, vigil = false, fetch_timeout = false, has_callbacks = false, follower = false,
     retry = false, read_update = false,
   }
 end

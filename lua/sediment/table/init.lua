@@ -8,7 +8,7 @@ local formats = require "sediment.table.values.formats"
 local keyed = require "sediment.table.values.keyed"
 local open_in_memory = lazy.require "sediment.table.memory"
 local open_shared = lazy.require "sediment.table.shared"
-local scheduling = require "sediment.table.update.background"
+local background = require "sediment.table.update.background"
 local warnings = require "sediment.table.rules.warnings"
 
 local state_table = {}
@@ -44,11 +44,11 @@ function state_table.open(log, scheduler, store, name, options)
   common.is_current = asks and log.is_current or false
   common.kv = options.is_fresh and { follows_cluster = not asks } or false
   local open = options.shared and open_shared or open_in_memory ---@type function
-  local state
-  state, message, code = open(common, options)
-  if not state then return nil, message, code end
-  if not options.follow or scheduling.follow(state) then return keyed.wrap(state, keys) end
-  state:close()
+  local tbl
+  tbl, message, code = open(common, options)
+  if not tbl then return nil, message, code end
+  if not options.follow or background.follow(tbl) then return keyed.wrap(tbl, keys) end
+  tbl:close()
   error("bad argument #2 to 'table' (follow: the scheduler cannot start it from here; "
     .. "open the table inside a coroutine of the event loop)", 0)
 end

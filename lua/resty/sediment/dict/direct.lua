@@ -29,11 +29,11 @@ local Shared = ffi.typeof [[struct {
 ---@return any map, any shared
 local function enter(dict)
   local handle = dict.depth == 0 and dict.handles[1] ---@type any
-  local state = handle and handle.state
-  if not (state and state.writable and state.source == state.map) then return nil end
+  local tbl = handle and handle.tbl
+  if not (tbl and tbl.writable and tbl.source == tbl.map) then return nil end
   handle.shared = handle.shared or Shared(dict.max_keys, dict.stale_ms)
   dict.depth = 1
-  return state.map, handle.shared
+  return tbl.map, handle.shared
 end
 
 ---@param dict resty.sediment.dict.settings
@@ -54,7 +54,7 @@ function direct.get(dict, key)
 end
 
 local function catch_up(handle, key, offset, p, partitions, status)
-  return storage.must(write.finish_direct(handle.state, key, true, offset, p, partitions, status))
+  return storage.must(write.finish_direct(handle.tbl, key, true, offset, p, partitions, status))
 end
 
 -- Returns false, or true and the message of a failure.

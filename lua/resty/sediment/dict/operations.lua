@@ -13,7 +13,7 @@ local operations = {}
 
 local must, pack, sub = storage.must, encoding.pack, string.sub
 
-local function clock(handle) return core.now(handle.state.store) end
+local function clock(handle) return core.now(handle.tbl.store) end
 
 local function expiry(now, ms) return ms > 0 and now + ms or 0 end
 
@@ -37,12 +37,12 @@ local function stored(handle, kind, expires, flags, payload)
 end
 
 local function modify(handle, key, decide)
-  local done, message, code = atomic.modify(handle.state, key, decide)
+  local done, message, code = atomic.modify(handle.tbl, key, decide)
   if message and not done then must(nil, message, code) end
 end
 
 local function remove_expired(handle, key, now)
-  local text = handle.state.source:entry(key)
+  local text = handle.tbl.source:entry(key)
   if not (text and is_expired(text, now)) then return false end
   local removes
   modify(handle, key, function(current)
@@ -53,13 +53,13 @@ local function remove_expired(handle, key, now)
 end
 
 local function admits(handle, key)
-  return room.free(handle) > 0 or handle.state:get(key) ~= nil
+  return room.free(handle) > 0 or handle.tbl:get(key) ~= nil
     or room.make(handle, clock(handle), remove_expired)
 end
 
 ---@return any value, any flags_or_message, boolean? is_stale
 function operations.get(handle, key)
-  local text = handle.state:get(key)
+  local text = handle.tbl:get(key)
   if not text then return nil end
   local kind, expires, flags, at = encoding.header(text)
   if not kind then error(encoding.MALFORMED) end
@@ -69,7 +69,7 @@ function operations.get(handle, key)
 end
 
 function operations.delete(handle, key)
-  if handle.state:get(key) then must(handle.state:delete(key)) end
+  if handle.tbl:get(key) then must(handle.tbl:delete(key)) end
   return true
 end
 
@@ -77,7 +77,7 @@ function operations.set(handle, key, value, ms, flags)
   if not admits(handle, key) then return nil, "no memory" end
   local kind, payload = encoding.to_payload(value)
   local text = pack(kind, ms > 0 and clock(handle) + ms or 0, flags, payload)
-  must(handle.state:put(key, text, ms > 0 and { ttl = ms + handle.dict.stale_ms } or nil))
+  must(handle.tbl:put(key, text, ms > 0 and { ttl = ms + handle.dict.stale_ms } or nil))
   return true
 end
 
@@ -118,7 +118,7 @@ end
 
 function operations.ttl(handle, key)
   local now = clock(handle)
-  local kind, expires = live(handle.state:get(key), now)
+  local kind, expires = live(handle.tbl:get(key), now)
   if not kind then return nil, "not found" end
   return expires ~= 0 and (expires - now) / 1000 or 0
 end
@@ -161,7 +161,7 @@ function operations.pop(handle, key, at_head)
 end
 
 function operations.llen(handle, key)
-  local kind, _, _, list = live(handle.state:get(key), clock(handle))
+  local kind, _, _, list = live(handle.tbl:get(key), clock(handle))
   if not list then return 0 end
   if kind ~= "l" then return nil, "value not a list" end
   return (encoding.length(list))
@@ -169,7 +169,7 @@ end
 
 function operations.get_keys(handle, most)
   local keys, now = {}, clock(handle)
-  for key, text in handle.state:pairs() do
+  for key, text in handle.tbl:pairs() do
     if not is_expired(text, now) then keys[#keys + 1] = key end
     if most > 0 and #keys == most then break end
   end
@@ -185,14 +185,14 @@ function operations.flush_all(handle)
     if not kind or handle.dict.stale_ms == 0 then return false end
     return pack(kind, 1, flags, sub(text, at)), now + handle.dict.stale_ms
   end
-  for key in handle.state:pairs() do modify(handle, key, expire) end
+  for key in handle.tbl:pairs() do modify(handle, key, expire) end
   room.reset(handle)
   return true
 end
 
 function operations.flush_expired(handle, most)
   local count, now = 0, clock(handle)
-  for key in handle.state:pairs() do
+  for key in handle.tbl:pairs() do
     if remove_expired(handle, key, now) then count = count + 1 end
     if most > 0 and count == most then break end
   end

@@ -11,7 +11,7 @@ local KEYS_PER_MS, MOST_KEYS, KEYS_PER_REMOVAL = 100, 10000, 16
 
 ---@param handle resty.sediment.dict.handle
 ---@return integer
-function room.free(handle) return math.max(0, handle.dict.max_keys - handle.state:count()) end
+function room.free(handle) return math.max(0, handle.dict.max_keys - handle.tbl:count()) end
 
 local function resume(handle, now)
   local search = handle.search or { from = 0, budget = MOST_KEYS, time = now }
@@ -27,12 +27,12 @@ end
 ---@param remove_expired fun(handle: resty.sediment.dict.handle, key: string, now: number): boolean
 ---@return boolean
 function room.make(handle, now, remove_expired)
-  if room.free(handle) > 0 or not handle.state.writable then return true end
+  if room.free(handle) > 0 or not handle.tbl.writable then return true end
   local search, keys = resume(handle, now), {}
   local start, has_wrapped = search.from, false
   while search.budget > 0 and not (has_wrapped and search.from >= start) do
     -- Unlike `pairs`, this also lists the keys whose tombstones are due, which still count.
-    local following, count = handle.state.map:keys(search.from, "", keys)
+    local following, count = handle.tbl.map:keys(search.from, "", keys)
     if following == false then return false end
     search.from, search.budget = following or 0, search.budget - count - 1
     for i = 1, count do

@@ -24,7 +24,7 @@ local TABLE_OPTIONS = { shared = true }
 
 ---@class resty.sediment.dict.handle
 ---@field dict resty.sediment.dict.settings
----@field state any the shared table
+---@field tbl any the shared table
 ---@field seen? integer core.bounds_sum before the last update
 ---@field shared? any the buffer of direct.lua
 ---@field search? resty.sediment.dict.search
@@ -47,8 +47,8 @@ function storage.must(result, message, code)
 end
 
 local function open_table(store, name)
-  local state, message, code = store:table(name, TABLE_OPTIONS, Scheduler.blocking)
-  if code ~= "unknown_topic" then return state, message, code end
+  local tbl, message, code = store:table(name, TABLE_OPTIONS, Scheduler.blocking)
+  if code ~= "unknown_topic" then return tbl, message, code end
   local topic
   topic, message, code = store:topic(name, kv.TOPIC_CONFIG)
   if not topic then return nil, message, code end
@@ -56,25 +56,25 @@ local function open_table(store, name)
 end
 
 -- Release 0.3.0 accepts such a topic, so this is no error. In a finalizer, logging may fail.
-local function warn_of_retention(dict, state)
-  local scheduler = Scheduler.of(state.life)
+local function warn_of_retention(dict, tbl)
+  local scheduler = Scheduler.of(tbl.life)
   if dict.has_warned then return end
-  local _, message, code = retention.require_none(state.store, dict.name, state.topic)
+  local _, message, code = retention.require_none(tbl.store, dict.name, tbl.topic)
   dict.has_warned = code == "policy" and pcall(scheduler.log, scheduler, "sediment: " .. message)
 end
 
 ---@param dict resty.sediment.dict.settings
 ---@return resty.sediment.dict.handle?, string?, string?
 function storage.open(dict)
-  local state, message, code = open_table(dict.store, dict.name)
-  if not state then return nil, message, code end
+  local tbl, message, code = open_table(dict.store, dict.name)
+  if not tbl then return nil, message, code end
   local config
-  config, message, code = state.topic:config()
+  config, message, code = tbl.topic:config()
   if config and config["cleanup.policy"]:find "compact" then
-    warn_of_retention(dict, state)
-    return { dict = dict, state = state }
+    warn_of_retention(dict, tbl)
+    return { dict = dict, tbl = tbl }
   end
-  state:close()
+  tbl:close()
   if not config then return nil, message, code end
   return nil, ("topic %s cannot hold a dict: its cleanup.policy is not compact"):format(dict.name),
     "policy"
@@ -83,12 +83,12 @@ end
 -- A writer normally applies its own record. It cannot if it is killed, if the disk is full, or if
 -- a suspended process holds the table's lock.
 local function update(handle)
-  local state = handle.state
-  local sum, message, code = core.check_in_place(state.topic)
-  if sum then sum, message, code = core.bounds_sum(state.topic) end
+  local tbl = handle.tbl
+  local sum, message, code = core.check_in_place(tbl.topic)
+  if sum then sum, message, code = core.bounds_sum(tbl.topic) end
   if not sum or sum == handle.seen then return sum, message, code end
   local changes
-  changes, message, code = state.read_on(state)
+  changes, message, code = tbl.read_on(tbl)
   if changes then handle.seen = sum end
   return changes, message, code
 end
@@ -100,7 +100,7 @@ local function run(dict, depth, f, key, a, b, c, d)
     if updated then return f(handle, key, a, b, c, d) end
     if code ~= "unknown_topic" then storage.must(nil, message, code) end
     dict.handles[depth] = nil
-    handle.state:close()
+    handle.tbl:close()
   end
   handle = storage.must(storage.open(dict))
   dict.handles[depth] = handle

@@ -39,7 +39,7 @@ function deletions.missed(topic, read_at)
   return now - read_at > of.limit
 end
 
---- What table/memory/init.lua asks of a log: its start, its end, a purge floor, and false: how far compaction has rewritten it is not known.
+--- What a table asks of a log: its start, its end, a purge floor, and false: how far compaction has rewritten it is not known.
 --- The first two, or nil, message, code, are given. Where a table that has read at that time must start over, the floor is behind every
 --- offset; `read_at` nil: it has just begun to read.
 function deletions.bounds(topic, read_at, start, log_end, code)

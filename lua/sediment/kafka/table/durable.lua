@@ -18,39 +18,39 @@ local function is_due(map, bytes)
   return math.abs(read_ms - saved_ms) >= wait_ms
 end
 
-local function write(state)
-  local map, count = state.map, 0
-  while not (state.closed or state.life.closed or state.scheduler:stopping()) do
-    local status, message, code = map:save(steps.may_block(state))
+local function write(tbl)
+  local map, count = tbl.map, 0
+  while not (tbl.closed or tbl.life.closed or tbl.scheduler:stopping()) do
+    local status, message, code = map:save(steps.may_block(tbl))
     if status == steps.DONE or code == "locked" then return true end
     if not status then return nil, message, code end
     count = count + 1
-    if not steps.pause(state, status, count) then break end
+    if not steps.pause(tbl, status, count) then break end
   end
   return false
 end
 
 -- An interrupted copy continues at the next check.
-local function save(state)
-  local own = state.offline
-  local done, message, code = write(state)
+local function save(tbl)
+  local own = tbl.offline
+  local done, message, code = write(tbl)
   own.note, own.note_code = message and "cannot save a durable copy: " .. message, code
   if done == false then own.check_ms = CHECK_MS end
 end
 
 --- Call after each successful update of a table that can write its file.
----@param state table
+---@param tbl table
 ---@return boolean has_checked
-function durable.maintain(state)
-  local own, now = state.offline, state.log.now(state.store)
-  local _, bytes, build = state.map:count()
+function durable.maintain(tbl)
+  local own, now = tbl.offline, tbl.log.now(tbl.store)
+  local _, bytes, build = tbl.map:count()
   if not build or build == own.build and math.abs(now - own.checked_ms) < own.check_ms then
     return false
   end
   own.build, own.checked_ms, own.check_ms = build, now, CHECK_MS
-  if not is_due(state.map, bytes) then return true end
+  if not is_due(tbl.map, bytes) then return true end
   own.check_ms = interval_ms(bytes) -- so that a failure is not repeated sooner
-  if bytes < BACKGROUND_BYTES or not state.scheduler:spawn(save, state) then save(state) end
+  if bytes < BACKGROUND_BYTES or not tbl.scheduler:spawn(save, tbl) then save(tbl) end
   return true
 end
 

@@ -21,33 +21,33 @@ local offline = {}
 local CATCH_UP_MS = 2000 -- After this, a table that follows leaves the rest to the background.
 local UNSAVED = "cannot open the table %s offline: %s; %s"
 
-local function remember(state, is_offline)
-  local writer = state.log.writer(state.store)
+local function remember(tbl, is_offline)
+  local writer = tbl.log.writer(tbl.store)
   local life = kafka_core.life(writer)
-  return identity.remember(life.state, life.path, state.name, snapshots.cluster_of[state.map],
-    is_offline, state.scheduler)
+  return identity.remember(life.state, life.path, tbl.name, snapshots.cluster_of[tbl.map],
+    is_offline, tbl.scheduler)
 end
 
 -- Readers keep the old cluster's contents until the new ones are complete. The old map is left to
 -- the collector, since other coroutines may be using it.
-local function switch_cluster(state, id)
+local function switch_cluster(tbl, id)
   local map, message, code =
-    snapshots.map_open_named(state.log.writer(state.store), id, state.name)
+    snapshots.map_open_named(tbl.log.writer(tbl.store), id, tbl.name)
   if map == nil then return nil, message, code end
   if map then map:attach_any() end
   local fresh
-  fresh, message, code = open_shared(fields.new(state, state.topic),
-    { ordered = state.ordered, map = map, until_ms = state.until_ms })
+  fresh, message, code = open_shared(fields.new(tbl, tbl.topic),
+    { ordered = tbl.ordered, map = map, until_ms = tbl.until_ms })
   if not fresh then return nil, message, code end
-  if state.closed or not fresh.source then
+  if tbl.closed or not fresh.source then
     fresh:close()
-    message = "the table " .. state.name .. " is being rebuilt for another cluster"
+    message = "the table " .. tbl.name .. " is being rebuilt for another cluster"
     return transient.fail(message, "busy")
   end
-  state.map, state.source, state.overlay = fresh.map, fresh.source, fresh.overlay
-  state.writable, state.partitions = fresh.writable, fresh.partitions
-  state.buffer, state.ends, state.verified = state.source == state.map and state.buffer, {}, {}
-  state.unreported, state.offline.id, fresh.closed = state.unreported + 1, id, true
+  tbl.map, tbl.source, tbl.overlay = fresh.map, fresh.source, fresh.overlay
+  tbl.writable, tbl.partitions = fresh.writable, fresh.partitions
+  tbl.buffer, tbl.ends, tbl.verified = tbl.source == tbl.map and tbl.buffer, {}, {}
+  tbl.unreported, tbl.offline.id, fresh.closed = tbl.unreported + 1, id, true
   return true
 end
 
@@ -59,24 +59,24 @@ local Offline = {}
 Offline.__index = Offline
 
 --- Takes the place of the table's driver.
----@param state table
+---@param tbl table
 ---@param finish boolean
 ---@return true?, string?, string?
-function Offline:update(state, finish)
-  local id, message, code = state.log.identify(state.store, state.name)
-  if state.closed or state.life.closed then
+function Offline:update(tbl, finish)
+  local id, message, code = tbl.log.identify(tbl.store, tbl.name)
+  if tbl.closed or tbl.life.closed then
     return nil, "the table was closed during the update", "closed"
   end
   if code == "unknown_topic" then
-    state.was_deleted, state.overlay = state.map and select(3, state.map:count()) or false, false
+    tbl.was_deleted, tbl.overlay = tbl.map and select(3, tbl.map:count()) or false, false
   end
   local done = id
-  if id and id ~= self.id then done, message, code = switch_cluster(state, id) end
-  if done then done, message, code = state.driver(state, finish) end
+  if id and id ~= self.id then done, message, code = switch_cluster(tbl, id) end
+  if done then done, message, code = tbl.driver(tbl, finish) end
   self:note_result(code)
-  if done and state.writable and not state.closed and durable.maintain(state) then
-    if state.closed or state.life.closed then return true end
-    local saved, why, its_code = remember(state, true)
+  if done and tbl.writable and not tbl.closed and durable.maintain(tbl) then
+    if tbl.closed or tbl.life.closed then return true end
+    local saved, why, its_code = remember(tbl, true)
     if not saved then self.note, self.note_code = why, its_code end
   end
   return done, message, code
@@ -85,18 +85,18 @@ end
 ---@param code? string of an attempt to read from the cluster
 function Offline:note_result(code) self.is_away = transient.is_outage(code) end
 
-local function age_of(state, read_ms)
-  if state.log.read_at(state, read_ms) == -math.huge then return math.huge end
-  return math.max(0, state.log.now(state.store) - read_ms)
+local function age_of(tbl, read_ms)
+  if tbl.log.read_at(tbl, read_ms) == -math.huge then return math.huge end
+  return math.max(0, tbl.log.now(tbl.store) - read_ms)
 end
 
-local function age(state)
-  local source = state.source
-  local read_ms = (source == state.map or source.base) and state.map:progress()
-  local least = read_ms and age_of(state, read_ms) or math.huge
-  local since_current = core.monotonic_ms() - state.current_ms
+local function age(tbl)
+  local source = tbl.source
+  local read_ms = (source == tbl.map or source.base) and tbl.map:progress()
+  local least = read_ms and age_of(tbl, read_ms) or math.huge
+  local since_current = core.monotonic_ms() - tbl.current_ms
   if least < math.huge then least = math.min(least, since_current) end
-  if source == state.map then return least end
+  if source == tbl.map then return least end
   local oldest = 0
   for _, own in pairs(source.partitions) do
     oldest = math.max(oldest, core.monotonic_ms() - (own.read_at or -math.huge))
@@ -104,12 +104,12 @@ local function age(state)
   return math.min(least, oldest)
 end
 
----@param state table
+---@param tbl table
 ---@param stats table
-function Offline:add_stats(state, stats)
-  local saved_ms = state.map and state.map:progress(true)
-  stats.offline, stats.age_ms = self.is_away, age(state)
-  stats.durable_age_ms = saved_ms and age_of(state, saved_ms) or nil
+function Offline:add_stats(tbl, stats)
+  local saved_ms = tbl.map and tbl.map:progress(true)
+  stats.offline, stats.age_ms = self.is_away, age(tbl)
+  stats.durable_age_ms = saved_ms and age_of(tbl, saved_ms) or nil
   if self.note then stats.note, stats.note_code = self.note, self.note_code end
 end
 
@@ -147,7 +147,7 @@ local function open_offline(log, scheduler, store, name, options)
   if not options.topic then return nil, message, code end
   options.map, options.is_saved = map, saved ~= nil
   options.until_ms = saved and options.follow and core.monotonic_ms() + CATCH_UP_MS
-  options.keeper = setmetatable({ id = saved and id_or_reason or id, is_away = is_away }, Offline)
+  options.offline_state = setmetatable({ id = saved and id_or_reason or id, is_away = is_away }, Offline)
   return state_table.open(log, scheduler, store, name, options)
 end
 
@@ -160,11 +160,11 @@ end
 ---@return sediment.table?, string?, string?
 function offline.open(log, scheduler, store, name, options)
   if options.offline then return open_offline(log, scheduler, store, name, options) end
-  local state, message, code = state_table.open(log, scheduler, store, name, options)
-  local shared = options.shared and keyed.unwrap(state)
+  local tbl, message, code = state_table.open(log, scheduler, store, name, options)
+  local shared = options.shared and keyed.unwrap(tbl)
   -- A later run may ask for `offline`.
   if shared and shared.writable then remember(shared, false) end
-  return state, message, code
+  return tbl, message, code
 end
 
 return offline

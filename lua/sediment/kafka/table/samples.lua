@@ -35,18 +35,18 @@ end
 
 --- Returns the first true result of `f(offset, key, value, timestamp, headers)` in a range, false
 --- if there is none, or nil, message, code.
----@param state table
+---@param tbl table
 ---@param range sediment.table.sample_range
 ---@param f function
 ---@return any, string?, string?
-local function search(state, range, f)
-  local start, log_end, code = state.log.bounds(state.topic, range.p)
+local function search(tbl, range, f)
+  local start, log_end, code = tbl.log.bounds(tbl.topic, range.p)
   if code == "unknown_partition" then return false end
   if not start then return nil, log_end, code end
   local from, to = math.max(start, range.from), math.min(log_end, range.to)
   if from >= to then return false end
   local reader, message
-  reader, message, code = state.log.reader(state.topic, range.p, from, false, to)
+  reader, message, code = tbl.log.reader(tbl.topic, range.p, from, false, to)
   if not reader then return nil, message, code end
   local result, offset, key, value, timestamp, headers
   repeat
@@ -64,41 +64,41 @@ local function word_of(p, offset, key, value, timestamp, headers)
 end
 
 --- Returns words of the form PARTITION:OFFSET:DIGEST for the snapshot of an in-memory table.
----@param state table
+---@param tbl table
 ---@param count integer of partitions
 ---@return string[]?, string?, string?
-function samples.take(state, count)
+function samples.take(tbl, count)
   local ranges, words = {}, {}
   for p = 0, count - 1 do
-    local from, to = state.starts[p] or 0, state.positions[p] or 0
+    local from, to = tbl.starts[p] or 0, tbl.positions[p] or 0
     if from < to then ranges[#ranges + 1] = { p = p, from = from, to = to } end
   end
   local total = 0
   for _, range in ipairs(ranges) do total = total + range.to end
   -- Each costs a batch, so they are renewed only once the log has doubled. If the topic is
   -- recreated meanwhile, the old ones cause one needless rebuild.
-  local kept = taken[state]
+  local kept = taken[tbl]
   if kept and total < 2 * kept.total then return kept.words end
   for _, place in ipairs(spread(ranges)) do
-    local word, message, code = search(state, place, function(...) return word_of(place.p, ...) end)
+    local word, message, code = search(tbl, place, function(...) return word_of(place.p, ...) end)
     if word == nil then return nil, message, code end
     words[#words + 1] = word or nil
   end
-  taken[state] = { total = total, words = words }
+  taken[tbl] = { total = total, words = words }
   return words
 end
 
 --- Whether the log has another record than a word of `take` describes. A missing one proves
 --- nothing, because compaction removes records.
----@param state table
+---@param tbl table
 ---@param text string
 ---@return boolean?, string?, string?
-function samples.differ(state, text)
+function samples.differ(tbl, text)
   for word, partition, offset in text:gmatch "((%d+):(%d+):%x+)" do
     local p, from = tonumber(partition), tonumber(offset)
     local range = { p = p, from = from, to = from + 1 }
     local differs, message, code =
-      search(state, range, function(...) return word_of(p, ...) ~= word end)
+      search(tbl, range, function(...) return word_of(p, ...) ~= word end)
     if differs ~= false then return differs, message, code end
   end
   return false
@@ -106,12 +106,12 @@ end
 
 --- As `differ`, for a shared table. Its file has each key's record, so it needs no saved samples.
 --- A key that is absent or has a later record proves nothing.
----@param state table
+---@param tbl table
 ---@param count integer of partitions
 ---@param build integer the one that is being updated
 ---@return boolean?, string?, string?
-function samples.differ_from_file(state, count, build)
-  local map, ranges = state.map, {}
+function samples.differ_from_file(tbl, count, build)
+  local map, ranges = tbl.map, {}
   -- During a rebuild, reads return the previous file, which is already known to be outdated.
   if select(3, map:count()) ~= build then return false end
   for p = 0, count - 1 do
@@ -121,8 +121,8 @@ function samples.differ_from_file(state, count, build)
     end
   end
   for _, place in ipairs(spread(ranges)) do
-    local differs, message, code = search(state, place, function(offset, key, value, timestamp)
-      if not (key and value) or state.closed then return false end
+    local differs, message, code = search(tbl, place, function(offset, key, value, timestamp)
+      if not (key and value) or tbl.closed then return false end
       local own, own_offset, own_timestamp, own_p = map:entry(key)
       if not own or own_p ~= place.p or own_offset > offset then return false end
       -- Another process may have begun a rebuild, which has not reached this record.

@@ -14,19 +14,19 @@ local function options_for(given, ms)
   return options
 end
 
---- Takes the arguments of reading.of_log after the allowance.
+--- Takes the arguments of reading.of_log after the timeout.
 ---@param store table
----@param allowance sediment.table.update.fetch_timeout
+---@param fetch_timeout sediment.table.update.fetch_timeout
 ---@return table? reader, string?, string?
-return function(store, allowance, ...)
+return function(store, fetch_timeout, ...)
   local usual = store.agents
-  local options = options_for(usual.options, allowance.ms)
+  local options = options_for(usual.options, fetch_timeout.ms)
   local own = agents.new(usual.scheduler, usual.path, options, options.timeout_ms)
   local kept, message, code = own:keep(usual.timeout_ms, "slow", "log_reader", ...)
   if not kept then return nil, message, code end
   local reader = reading.new(kept)
   function reader.on_wait() -- Neither a close nor the host's shutdown waits for the transfer.
-    if not allowance.is_wanted() then own:stop(0) end
+    if not fetch_timeout.is_wanted() then own:stop(0) end
   end
   return reader
 end

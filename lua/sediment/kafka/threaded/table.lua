@@ -46,8 +46,8 @@ function client.life(store) return store end
 
 function client.timeout_ms(store) return store.agents.timeout_ms end
 
-function client.reader(topic, p, from, latest, to, on_wait, allowance)
-  if allowance then return slow_reader(topic.store, allowance, topic.name, p, from, latest, to) end
+function client.reader(topic, p, from, latest, to, on_wait, fetch_timeout)
+  if fetch_timeout then return slow_reader(topic.store, fetch_timeout, topic.name, p, from, latest, to) end
   local reader, message, code = reading.of_log(topic.store, topic.name, p, from, latest, to)
   if reader then reader.on_wait = on_wait end
   return reader, message, code

@@ -39,19 +39,19 @@ end
 
 --- Begins the next batch.
 function Batch:renew()
-  for state in pairs(self.updates) do self.updates[state] = nil end
+  for tbl in pairs(self.updates) do self.updates[tbl] = nil end
 end
 
---- Calls `update(state)` unless the batch can do without, and returns as that.
----@param state table
----@param update fun(state: table): true?, string?, string?
+--- Calls `update(tbl)` unless the batch can do without, and returns as that.
+---@param tbl table
+---@param update fun(tbl: table): true?, string?, string?
 ---@return true?, string?, string?
-function Batch:update(state, update)
-  local last, writes = self.updates[state], state.log.own_writes(state.name)
+function Batch:update(tbl, update)
+  local last, writes = self.updates[tbl], tbl.log.own_writes(tbl.name)
   if last and last.writes == writes and core.monotonic_ms() < last.until_ms then return true end
-  local done, message, code = update(state)
+  local done, message, code = update(tbl)
   if not done then return nil, message, code end
-  self.updates[state] = { writes = writes, until_ms = core.monotonic_ms() + LONGEST_MS }
+  self.updates[tbl] = { writes = writes, until_ms = core.monotonic_ms() + LONGEST_MS }
   return true
 end
 

@@ -15,19 +15,19 @@ local IDLE = "sediment: the table %s calls on_change only after its first use in
 -- other, and the first table to be ready is kept.
 local function open(self, method)
   if self.closed then error("use after close: the table is closed", 3) end
-  local state, message, code = self.open()
-  self.opened = self.opened or not self.closed and state or false
-  if state and state ~= self.opened then state:close() end
+  local tbl, message, code = self.open()
+  self.opened = self.opened or not self.closed and tbl or false
+  if tbl and tbl ~= self.opened then tbl:close() end
   if self.closed then return nil, "the table was closed while it opened", "closed" end
   return self.opened, message, code
 end
 
 local function start(self)
-  local ok, state, message = true, self.opened or self.closed, nil
-  if not state then ok, state, message = pcall(open, self, "kv") end
+  local ok, tbl, message = true, self.opened or self.closed, nil
+  if not tbl then ok, tbl, message = pcall(open, self, "kv") end
   self.is_starting = false
-  if ok and state or self.closed then return end
-  self.scheduler:log(("sediment: cannot open the table %s: %s"):format(self.name, message or state))
+  if ok and tbl or self.closed then return end
+  self.scheduler:log(("sediment: cannot open the table %s: %s"):format(self.name, message or tbl))
 end
 
 -- A phase that cannot wait for a cluster would otherwise fail at every use.
@@ -43,9 +43,9 @@ end
 for name, row in pairs(methods.ROWS) do
   Deferred[name] = function(self, a, b, c)
     if getmetatable(self) ~= Deferred then check.bad_receiver(self, Deferred.__name, name, 2) end
-    local state, message, code = self.opened, nil, nil
-    if not state then state, message, code = open_for_use(self, name) end
-    if state then return state[name](state, a, b, c) end
+    local tbl, message, code = self.opened, nil, nil
+    if not tbl then tbl, message, code = open_for_use(self, name) end
+    if tbl then return tbl[name](tbl, a, b, c) end
     if row.raises then errors.fail(code, message) end
     return nil, message, code
   end

@@ -30,16 +30,16 @@ function dict_values.warning(key, value, deadline, now)
 end
 
 --- Judges by one value of a local shared table.
----@param state table
+---@param tbl table
 ---@return boolean
-function dict_values.are_in(state)
-  if state.log.waits_on_network or not state.map then return false end
+function dict_values.are_in(tbl)
+  if tbl.log.waits_on_network or not tbl.map then return false end
   local from, keys = 0, {}
   for _ = 1, STEPS do
     local count
-    from, count = state.map:keys(from, "", keys, KEYS_PER_STEP)
+    from, count = tbl.map:keys(from, "", keys, KEYS_PER_STEP)
     for i = 1, count or 0 do
-      local value = state.map:entry(keys[i])
+      local value = tbl.map:entry(keys[i])
       if value then return expiry_of(value) ~= nil end
     end
     if not from then break end

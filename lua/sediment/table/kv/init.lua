@@ -68,16 +68,16 @@ local function prepare_topic(store, name, create)
 end
 
 local function open(store, name, options, create)
-  local state, message, code, done
+  local tbl, message, code, done
   if options.offline then -- It must open while the brokers cannot be asked.
-    state, message, code = store:table(name, options)
-    if not state and code ~= "unknown_topic" then return nil, message, code end
-    if state and state.offline and state.offline.is_away then return state end
+    tbl, message, code = store:table(name, options)
+    if not tbl and code ~= "unknown_topic" then return nil, message, code end
+    if tbl and tbl.offline and tbl.offline.is_away then return tbl end
   end
   done, message, code = prepare_topic(store, name, create)
-  if state and not done then state:close() end
+  if tbl and not done then tbl:close() end
   if not done then return nil, message, code end
-  if state then return state end
+  if tbl then return tbl end
   return store:table(name, options)
 end
 
@@ -89,12 +89,12 @@ end
 ---@return sediment.table?, string?, string?
 function kv.open(store, name, given, scheduler, create)
   local options = take(name, given, scheduler or Scheduler.blocking)
-  local state, message, code = open(store, name, options, create or store.topic)
-  if not state then return nil, message, code end
-  if not options.format and dict_values.are_in(state) then
-    warnings.log(state --[[@as table]], dict_values.ADVICE)
+  local tbl, message, code = open(store, name, options, create or store.topic)
+  if not tbl then return nil, message, code end
+  if not options.format and dict_values.are_in(tbl) then
+    warnings.log(tbl --[[@as table]], dict_values.ADVICE)
   end
-  return state
+  return tbl
 end
 
 --- For a store under a scheduler, whose host may not have forked yet.

@@ -13,38 +13,38 @@ local kv_topic = {}
 
 local DELETED = "topic '%s' was deleted; store:kv creates it again"
 
-local function is_closed(state) return state.closed or state.life.closed end
+local function is_closed(tbl) return tbl.closed or tbl.life.closed end
 
-local function log_end(state)
+local function log_end(tbl)
   local highest = 0
-  for p = 0, state.source and state.partitions - 1 or -1 do
-    highest = math.max(highest, state.source:position(p) or math.huge)
+  for p = 0, tbl.source and tbl.partitions - 1 or -1 do
+    highest = math.max(highest, tbl.source:position(p) or math.huge)
   end
   return highest
 end
 
-local function reopen(state)
-  local old, old_end = state.topic, log_end(state)
-  local topic, message, code = state.log.open_topic(state.store, state.name)
-  if code == "unknown_topic" then message = DELETED:format(state.name) end
+local function reopen(tbl)
+  local old, old_end = tbl.topic, log_end(tbl)
+  local topic, message, code = tbl.log.open_topic(tbl.store, tbl.name)
+  if code == "unknown_topic" then message = DELETED:format(tbl.name) end
   local done = topic
-  if done then done, message, code = retention.require_none(state.store, state.name, topic) end
-  if done and state.topic == old then -- Otherwise another coroutine was first.
-    done, message, code = state.switch_topic(state, topic)
-    if done then offsets.invalidate(state.returned, old_end) end
+  if done then done, message, code = retention.require_none(tbl.store, tbl.name, topic) end
+  if done and tbl.topic == old then -- Otherwise another coroutine was first.
+    done, message, code = tbl.switch_topic(tbl, topic)
+    if done then offsets.invalidate(tbl.returned, old_end) end
   end
-  if is_closed(state) then return backend.closed() end
+  if is_closed(tbl) then return backend.closed() end
   return done, message, code
 end
 
 -- Without topic ids, only a rebuild or a first key hints at a new topic, which may have the
 -- brokers' defaults.
-local function check_rebuilt(state)
-  local kv, source = state.kv, state.source
+local function check_rebuilt(tbl)
+  local kv, source = tbl.kv, tbl.source
   local keys, _, build = source:count()
-  local contents = keys == 0 and "empty" or source == state.map and build or source
+  local contents = keys == 0 and "empty" or source == tbl.map and build or source
   if kv.contents and kv.contents ~= contents then
-    local done, message, code = retention.require_none(state.store, state.name, state.topic)
+    local done, message, code = retention.require_none(tbl.store, tbl.name, tbl.topic)
     if not done then return nil, message, code end
   end
   kv.contents = contents
@@ -52,39 +52,39 @@ local function check_rebuilt(state)
 end
 
 --- The cheap check before a read or a write. Returns nil, message and code if neither can succeed.
----@param state table
+---@param tbl table
 ---@return true?, string?, string?
-function kv_topic.check(state)
-  if is_closed(state) then return backend.closed() end
-  local done, message, code = state.log.check_topic(state.topic)
-  if code == "unknown_topic" then return reopen(state) end
+function kv_topic.check(tbl)
+  if is_closed(tbl) then return backend.closed() end
+  local done, message, code = tbl.log.check_topic(tbl.topic)
+  if code == "unknown_topic" then return reopen(tbl) end
   return done, message, code
 end
 
 local function unknown() return false end
 
---- Calls `update(state, finish)` for the present topic, and returns as that.
----@param state table
+--- Calls `update(tbl, finish)` for the present topic, and returns as that.
+---@param tbl table
 ---@param update function
 ---@param finish? boolean
 ---@return true?, string?, string?
-function kv_topic.update(state, update, finish)
-  local kv = state.kv
-  local done, message, code = kv_topic.check(state)
+function kv_topic.update(tbl, update, finish)
+  local kv = tbl.kv
+  local done, message, code = kv_topic.check(tbl)
   if not done then return nil, message, code end
-  done, message, code = update(state, finish)
-  if state.log.knows_topic_ids then
+  done, message, code = update(tbl, finish)
+  if tbl.log.pins_topic then
     if code ~= "unknown_topic" then return done, message, code end
-    done, message, code = reopen(state)
+    done, message, code = reopen(tbl)
     if not done then return nil, message, code end
-    return update(state, finish)
+    return update(tbl, finish)
   end
-  if done and not (state.offline and state.offline.is_away) then
-    done, message, code = backend.unless_closed(state, check_rebuilt)
+  if done and not (tbl.offline and tbl.offline.is_away) then
+    done, message, code = backend.unless_closed(tbl, check_rebuilt)
   end
   if done or code == "unknown_topic" or code == "policy" then
     kv.message, kv.code = message, code
-    if kv.follows_cluster then state.is_current = code ~= nil and unknown end
+    if kv.follows_cluster then tbl.is_current = code ~= nil and unknown end
   end
   return done, message, code
 end

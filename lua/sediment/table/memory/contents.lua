@@ -8,165 +8,165 @@
 -- which runs after everything has.
 local core = require "sediment.core"
 local expiry = require "sediment.table.rules.expiry"
-local lending = require "sediment.table.memory.invalidation"
+local invalidation = require "sediment.table.memory.invalidation"
 local lookahead = require "sediment.table.memory.lookahead"
 local origins = require "sediment.table.memory.origins"
 local partitioner = require "sediment.topic.partitioner"
 local published = require "sediment.table.memory.published"
 local table_index = require "sediment.table.memory.index"
 local table_snapshot = require "sediment.table.memory.snapshot"
-local turn = require "sediment.table.update.lock"
+local lock = require "sediment.table.update.lock"
 local versions = require "sediment.table.rules.versions"
 
 local contents = {}
 
 local NONE = {}
 
-local function visible(self, key)
-  local value = self.values[key]
-  if value == nil and self.saved then return table_snapshot.recall(self, key) end
+local function visible(tbl, key)
+  local value = tbl.values[key]
+  if value == nil and tbl.saved then return table_snapshot.recall(tbl, key) end
   return value
 end
 
----@param self table
+---@param tbl table
 ---@param key string
 ---@return integer? partition of the winning version
 ---@return boolean? is_extended whether the key has a list of versions
-function contents.locate(self, key)
-  local list = self.versions[key]
+function contents.locate(tbl, key)
+  local list = tbl.versions[key]
   if list then return (versions.winner(list) or NONE).partition, true end
-  if visible(self, key) == nil then return nil end
-  return (select(3, origins.get(self.origins, self.values, key))), false
+  if visible(tbl, key) == nil then return nil end
+  return (select(3, origins.get(tbl.origins, tbl.values, key))), false
 end
 
----@param self table
+---@param tbl table
 ---@param key string
 ---@return sediment.table.version[]
-function contents.versions(self, key)
-  if self.versions[key] then return self.versions[key] end
-  if visible(self, key) == nil then return NONE end
-  local offset, timestamp, p = origins.get(self.origins, self.values, key)
+function contents.versions(tbl, key)
+  if tbl.versions[key] then return tbl.versions[key] end
+  if visible(tbl, key) == nil then return NONE end
+  local offset, timestamp, p = origins.get(tbl.origins, tbl.values, key)
   return { { partition = p, offset = offset, timestamp = timestamp, value = true } }
 end
 
-local function home_of(self, key)
-  local home = self.home
+local function home_of(tbl, key)
+  local home = tbl.home
   return home and partitioner.partition(home.partitioner, key, home.partitions)
 end
 
 --- The partition of a forgotten tombstone that may beat a value in partition `p`, if any.
----@param self table
+---@param tbl table
 ---@param key string
 ---@param p integer
 ---@param timestamp integer
 ---@return integer?
-function contents.forgotten_in(self, key, p, timestamp)
-  local home = timestamp < self.forgotten_ms and home_of(self, key)
+function contents.forgotten_in(tbl, key, p, timestamp)
+  local home = timestamp < tbl.forgotten_ms and home_of(tbl, key)
   return home ~= p and home or nil
 end
 
-local function prepare(self, key, text, p, offset)
+local function prepare(tbl, key, text, p, offset)
   local value = text
-  lending.try_restore(self, key)
-  if text ~= nil and self.decode then value = self.decode(text, key, p, offset) end
-  if self.indexes then table_index.look(self.indexes, key, value) end
+  invalidation.try_restore(tbl, key)
+  if text ~= nil and tbl.decode then value = tbl.decode(text, key, p, offset) end
+  if tbl.indexes then table_index.look(tbl.indexes, key, value) end
   return value
 end
 
 -- Returns the old value. Call `prepare` first.
-local function show(self, key, value, text, p, offset, timestamp, deadline)
-  local values = self.values
+local function show(tbl, key, value, text, p, offset, timestamp, deadline)
+  local values = tbl.values
   local old = values[key]
-  if old == nil and self.saved then old = table_snapshot.recall(self, key) end
-  if self.before then published.save(self, key, old) end
-  if self.indexes then table_index.move(self.indexes, key) end
-  if value ~= nil then origins.set(self.origins, key, p, offset, timestamp, deadline) end
+  if old == nil and tbl.saved then old = table_snapshot.recall(tbl, key) end
+  if tbl.before then published.save(tbl, key, old) end
+  if tbl.indexes then table_index.move(tbl.indexes, key) end
+  if value ~= nil then origins.set(tbl.origins, key, p, offset, timestamp, deadline) end
   -- On LuaJIT, even assigning nil can rehash a table that a loop is iterating over.
   if value ~= nil or old ~= nil then values[key] = value end
-  if value == nil then origins.remove(self.origins, key) end
-  if old == nil and value ~= nil then self.live, self.added = self.live + 1, self.added + 1 end
-  if old ~= nil and value == nil then self.live = self.live - 1 end
-  if self.lent[key] then self.lent[key] = nil end
-  if self.texts then self.texts[key] = type(value) == "table" and text or nil end
-  self.unsaved = true
+  if value == nil then origins.remove(tbl.origins, key) end
+  if old == nil and value ~= nil then tbl.live, tbl.added = tbl.live + 1, tbl.added + 1 end
+  if old ~= nil and value == nil then tbl.live = tbl.live - 1 end
+  if tbl.edited[key] then tbl.edited[key] = nil end
+  if tbl.texts then tbl.texts[key] = type(value) == "table" and text or nil end
+  tbl.unsaved = true
   return old
 end
 
-local function notify(self, key, value, old, is_expiry)
-  if self.queues then
-    for queue in pairs(self.queues) do queue:push(key, value, is_expiry) end
+local function notify(tbl, key, value, old, is_expiry)
+  if tbl.cursors then
+    for cursor in pairs(tbl.cursors) do cursor:push(key, value, is_expiry) end
   end
-  if self.on_change then self.on_change(key, value, old) end
+  if tbl.on_change then tbl.on_change(key, value, old) end
 end
 
-local function had_expired(self, key, timestamp, deadline)
-  return visible(self, key) ~= nil
-    and expiry.precedes(self, self.origins.deadlines[key], timestamp, deadline)
+local function had_expired(tbl, key, timestamp, deadline)
+  return visible(tbl, key) ~= nil
+    and expiry.precedes(tbl, tbl.origins.deadlines[key], timestamp, deadline)
 end
 
 -- Removes a value that had expired before the record that replaces it. This is a change of its own,
 -- so that the record is applied again if on_change raises an error.
-local function remove_expired(job, key, timestamp, deadline)
-  local self = job.state
-  if not had_expired(self, key, timestamp, deadline) then return end
-  prepare(self, key, nil)
-  if not job.is_over then notify(self, key, nil, show(self, key, nil), true) end
+local function remove_expired(update, key, timestamp, deadline)
+  local tbl = update.tbl
+  if not had_expired(tbl, key, timestamp, deadline) then return end
+  prepare(tbl, key, nil)
+  if not update.is_over then notify(tbl, key, nil, show(tbl, key, nil), true) end
 end
 
-local function set_versions(self, key, list, version)
+local function set_versions(tbl, key, list, version)
   if version and not version.value then
     local p = version.partition
-    self.kept_since[p] = self.kept_since[p] or core.monotonic_ms()
+    tbl.kept_since[p] = tbl.kept_since[p] or core.monotonic_ms()
   end
-  self.versions[key], self.unsaved = list, true
+  tbl.versions[key], tbl.unsaved = list, true
 end
 
 -- Shows a version that is already known, or removes the key.
-local function change(job, key, text, version, deadline)
-  local self = job.state
-  if self.pace then turn.pace(job, 0) end
-  if job.is_over then return end
-  if text and (self.on_change or self.queues) then
-    remove_expired(job, key, version.timestamp, deadline)
-    if job.is_over then return end
+local function change(update, key, text, version, deadline)
+  local tbl = update.tbl
+  if tbl.pace then lock.pace(update, 0) end
+  if update.is_over then return end
+  if text and (tbl.on_change or tbl.cursors) then
+    remove_expired(update, key, version.timestamp, deadline)
+    if update.is_over then return end
   end
   local p, offset = version.partition, version.offset
-  local value = prepare(self, key, text, p, offset)
-  if job.is_over then return end
-  local old = show(self, key, value, text, p, offset, version.timestamp, deadline)
-  self.unsettled[key] = nil
+  local value = prepare(tbl, key, text, p, offset)
+  if update.is_over then return end
+  local old = show(tbl, key, value, text, p, offset, version.timestamp, deadline)
+  tbl.unsettled[key] = nil
   if value == old then return end
-  self.changes = self.changes + 1
-  notify(self, key, value, old)
+  tbl.changes = tbl.changes + 1
+  notify(tbl, key, value, old)
 end
 
 --- Removes a key's version in one partition.
----@param job table
+---@param update table
 ---@param key string
 ---@param p integer
-function contents.drop(job, key, p)
-  local self = job.state
-  local list = self.versions[key]
-  if not list then return change(job, key, nil, NONE) end
-  self.unsettled[key] = true
-  set_versions(self, key, versions.replace(list, p, nil))
+function contents.drop(update, key, p)
+  local tbl = update.tbl
+  local list = tbl.versions[key]
+  if not list then return change(update, key, nil, NONE) end
+  tbl.unsettled[key] = true
+  set_versions(tbl, key, versions.replace(list, p, nil))
 end
 
-local function list_with(self, key, version)
+local function list_with(tbl, key, version)
   local p = version.partition
-  local is_expired = versions.is_expired(version, 0, self.floors[p] or -1)
-  return versions.replace(contents.versions(self, key), p, not is_expired and version or nil)
+  local is_expired = versions.is_expired(version, 0, tbl.floors[p] or -1)
+  return versions.replace(contents.versions(tbl, key), p, not is_expired and version or nil)
 end
 
-local function advance(self, p, offset)
-  if offset < (self.positions[p] or 0) then return end -- A rebuild reads it again.
-  self.positions[p], self.changes = offset + 1, self.changes + 1
+local function advance(tbl, p, offset)
+  if offset < (tbl.positions[p] or 0) then return end -- A rebuild reads it again.
+  tbl.positions[p], tbl.changes = offset + 1, tbl.changes + 1
 end
 
-local function hide(self, key, version, list)
-  self.unsettled[key] = true
-  set_versions(self, key, list or list_with(self, key, version), version)
-  advance(self, version.partition, version.offset)
+local function hide(tbl, key, version, list)
+  tbl.unsettled[key] = true
+  set_versions(tbl, key, list or list_with(tbl, key, version), version)
+  advance(tbl, version.partition, version.offset)
   return true
 end
 
@@ -175,17 +175,17 @@ local function version_of(p, text, offset, timestamp)
 end
 
 -- A value that cannot be decoded stops the table, unless something later replaces it.
-local function pass_over(job, key, version, failure)
-  if lookahead.is_replaced(job, key, version) then
-    return job.is_over or hide(job.state, key, version)
+local function pass_over(update, key, version, failure)
+  if lookahead.is_replaced(update, key, version) then
+    return update.is_over or hide(update.tbl, key, version)
   end
-  job.state.malformed = job.state.encode and failure
+  update.tbl.malformed = update.tbl.encode and failure
   error(failure, 0)
 end
 
 --- Applies a record. Returns false, and changes nothing, if a tombstone that the table has
 --- forgotten may beat it.
----@param job table
+---@param update table
 ---@param p integer
 ---@param key string
 ---@param text? string
@@ -193,47 +193,47 @@ end
 ---@param timestamp integer
 ---@param deadline? integer
 ---@return boolean
-function contents.apply(job, p, key, text, offset, timestamp, deadline)
-  local self = job.state
-  local is_spread = self.partitions > 1
-  if is_spread and text and contents.forgotten_in(self, key, p, timestamp) then return false end
+function contents.apply(update, p, key, text, offset, timestamp, deadline)
+  local tbl = update.tbl
+  local is_spread = tbl.partitions > 1
+  if is_spread and text and contents.forgotten_in(tbl, key, p, timestamp) then return false end
   local version, list
-  if self.versions[key] or is_spread and (contents.locate(self, key) or p) ~= p then
+  if tbl.versions[key] or is_spread and (contents.locate(tbl, key) or p) ~= p then
     version = version_of(p, text, offset, timestamp)
-    list = list_with(self, key, version)
-    if versions.winner(list) ~= version then return hide(self, key, version, list) end
+    list = list_with(tbl, key, version)
+    if versions.winner(list) ~= version then return hide(tbl, key, version, list) end
   end
   local is_expiry
-  if self.on_change or self.queues then
-    if text then remove_expired(job, key, timestamp, deadline) end
-    if job.is_over then return true end
-    is_expiry = not text and had_expired(self, key, timestamp)
+  if tbl.on_change or tbl.cursors then
+    if text then remove_expired(update, key, timestamp, deadline) end
+    if update.is_over then return true end
+    is_expiry = not text and had_expired(tbl, key, timestamp)
   end
   local ok, value = true, text
-  if self.decode or self.indexes then ok, value = pcall(prepare, self, key, text, p, offset) end
-  if job.is_over then return true end
-  if not ok then return pass_over(job, key, version_of(p, text, offset, timestamp), value) end
+  if tbl.decode or tbl.indexes then ok, value = pcall(prepare, tbl, key, text, p, offset) end
+  if update.is_over then return true end
+  if not ok then return pass_over(update, key, version_of(p, text, offset, timestamp), value) end
   if value == nil and not list then
-    if is_spread and home_of(self, key) ~= p or not self.home then
+    if is_spread and home_of(tbl, key) ~= p or not tbl.home then
       version = version_of(p, text, offset, timestamp)
-      list = list_with(self, key, version)
+      list = list_with(tbl, key, version)
     else -- A value that decodes to nil would also win a tie.
-      self.forgotten_ms = math.max(self.forgotten_ms, text and timestamp + 1 or timestamp)
+      tbl.forgotten_ms = math.max(tbl.forgotten_ms, text and timestamp + 1 or timestamp)
     end
   end
-  local old = show(self, key, value, text, p, offset, timestamp, deadline)
+  local old = show(tbl, key, value, text, p, offset, timestamp, deadline)
   if list then
-    set_versions(self, key, (list[2] or list[1] and value == nil) and list or nil, version)
-    self.unsettled[key] = nil
+    set_versions(tbl, key, (list[2] or list[1] and value == nil) and list or nil, version)
+    tbl.unsettled[key] = nil
   end
-  advance(self, p, offset)
-  local is_observed = self.on_change or self.queues
-  if is_observed and value ~= old then notify(self, key, value, old, is_expiry) end
+  advance(tbl, p, offset)
+  local is_observed = tbl.on_change or tbl.cursors
+  if is_observed and value ~= old then notify(tbl, key, value, old, is_expiry) end
   return true
 end
 
 --- The same for a record below the position, which a rebuild reads again.
----@param job table
+---@param update table
 ---@param p integer
 ---@param key string
 ---@param text? string
@@ -241,53 +241,53 @@ end
 ---@param timestamp integer
 ---@param deadline? integer
 ---@return boolean
-function contents.recover(job, p, key, text, offset, timestamp, deadline)
-  local self = job.state
-  local known = versions.find(contents.versions(self, key), p)
-  if known and known.offset == origins.UNKNOWN and text and not self.versions[key] then
-    origins.set(self.origins, key, p, offset, timestamp, deadline)
+function contents.recover(update, p, key, text, offset, timestamp, deadline)
+  local tbl = update.tbl
+  local known = versions.find(contents.versions(tbl, key), p)
+  if known and known.offset == origins.UNKNOWN and text and not tbl.versions[key] then
+    origins.set(tbl.origins, key, p, offset, timestamp, deadline)
     return true
   end
   if known and known.offset == offset then
-    if self.has_lossy_values and text and contents.locate(self, key) == p then
-      self.values[key], self.texts[key] = self.decode(text, key, p, offset), text
+    if tbl.has_lossy_values and text and contents.locate(tbl, key) == p then
+      tbl.values[key], tbl.texts[key] = tbl.decode(text, key, p, offset), text
     end
-    if not known.value then set_versions(self, key, self.versions[key], known) end
+    if not known.value then set_versions(tbl, key, tbl.versions[key], known) end
     return true
   end
-  return contents.apply(job, p, key, text, offset, timestamp, deadline)
+  return contents.apply(update, p, key, text, offset, timestamp, deadline)
 end
 
-local function settle(job, key)
-  local self = job.state
-  local list = self.versions[key] or NONE
+local function settle(update, key)
+  local tbl = update.tbl
+  local list = tbl.versions[key] or NONE
   local winner = versions.winner(list) or NONE
-  local is_shown, text, deadline = visible(self, key) ~= nil, nil, nil
+  local is_shown, text, deadline = visible(tbl, key) ~= nil, nil, nil
   if is_shown and winner.value then
-    local offset, _, p = origins.get(self.origins, self.values, key)
-    if offset == winner.offset and p == winner.partition then self.unsettled[key] = nil end
+    local offset, _, p = origins.get(tbl.origins, tbl.values, key)
+    if offset == winner.offset and p == winner.partition then tbl.unsettled[key] = nil end
   end
-  if self.unsettled[key] and winner.value then
+  if tbl.unsettled[key] and winner.value then
     local headers, code
-    text, headers, code = lookahead.fetch(self, key, winner.partition, winner.offset)
+    text, headers, code = lookahead.fetch(tbl, key, winner.partition, winner.offset)
     if not text then return text, code and headers, code end
     deadline = headers and core.deadline(headers)
   end
-  if self.unsettled[key] then change(job, key, text, winner, deadline) end
-  local is_plain = not list[1] or (not list[2] and self.values[key] ~= nil)
-  if is_plain and not job.is_over then self.versions[key] = nil end
+  if tbl.unsettled[key] then change(update, key, text, winner, deadline) end
+  local is_plain = not list[1] or (not list[2] and tbl.values[key] ~= nil)
+  if is_plain and not update.is_over then tbl.versions[key] = nil end
   return true
 end
 
 --- Shows the winner of each unsettled key. Returns false if the log has changed meanwhile.
----@param job table
+---@param update table
 ---@return boolean?, string?, string?
-function contents.settle(job)
-  for key in pairs(job.state.unsettled) do
-    local done, message, code = settle(job, key)
-    if not done or job.is_over then return done, message, code end
+function contents.settle(update)
+  for key in pairs(update.tbl.unsettled) do
+    local done, message, code = settle(update, key)
+    if not done or update.is_over then return done, message, code end
   end
-  job.state.unsettled = {}
+  update.tbl.unsettled = {}
   return true
 end
 

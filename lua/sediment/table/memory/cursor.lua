@@ -3,23 +3,23 @@
 local origins = require "sediment.table.memory.origins"
 local published = require "sediment.table.memory.published"
 
-local Queue = {}
-Queue.__index = Queue
+local Cursor = {}
+Cursor.__index = Cursor
 
 -- Beyond this many changes only their keys are noted, and reported with their latest values.
 -- Their expiries are counted, and reported first.
 local CHANGES_MAX = 10000
 
-local function change_of(state, key, value)
+local function change_of(tbl, key, value)
   if value == nil then return { key } end
-  local offset, _, p = origins.get(state.origins, state.values, key)
+  local offset, _, p = origins.get(tbl.origins, tbl.values, key)
   return { key, value, offset, p }
 end
 
 ---@param key string
 ---@param value any
 ---@param is_expiry? boolean
-function Queue:push(key, value, is_expiry)
+function Cursor:push(key, value, is_expiry)
   if key:sub(1, #self.prefix) ~= self.prefix then return end
   if self.noted[key] then
     if is_expiry then self.noted[key] = self.noted[key] + 1 end
@@ -27,42 +27,42 @@ function Queue:push(key, value, is_expiry)
   end
   self.last = self.last + 1
   if self.last - self.first < CHANGES_MAX then
-    self.changes[self.last] = change_of(self.state, key, value)
+    self.changes[self.last] = change_of(self.tbl, key, value)
   else
     self.changes[self.last], self.noted[key] = key, is_expiry and 1 or 0
   end
 end
 
----@param state table
+---@param tbl table
 ---@param prefix string
 ---@return table
-function Queue.new(state, prefix)
-  local self = { state = state, prefix = prefix, changes = {}, noted = {}, first = 1, last = 0 }
-  state.queues = state.queues or setmetatable({}, { __mode = "k" })
-  state.queues[self] = true
-  return setmetatable(self, Queue)
+function Cursor.new(tbl, prefix)
+  local self = { tbl = tbl, prefix = prefix, changes = {}, noted = {}, first = 1, last = 0 }
+  tbl.cursors = tbl.cursors or setmetatable({}, { __mode = "k" })
+  tbl.cursors[self] = true
+  return setmetatable(self, Cursor)
 end
 
 ---@return true?, string?, any, integer?, integer?
-function Queue:next()
+function Cursor:next()
   local change = self.changes[self.first]
-  if not change or published.view(self.state) then return nil end
+  if not change or published.view(self.tbl) then return nil end
   local expiries = self.noted[change]
   -- The report of an absent key stands for its last expiry.
-  if expiries and expiries > (self.state.values[change] == nil and 1 or 0) then
+  if expiries and expiries > (self.tbl.values[change] == nil and 1 or 0) then
     self.noted[change] = expiries - 1
     return true, change
   end
   self.changes[self.first], self.first = nil, self.first + 1
   if type(change) == "string" then
     self.noted[change] = nil
-    change = change_of(self.state, change, self.state.values[change])
+    change = change_of(self.tbl, change, self.tbl.values[change])
   end
   return true, change[1], change[2], change[3], change[4]
 end
 
-function Queue:close()
-  self.state.queues[self], self.changes, self.noted = nil, {}, {}
+function Cursor:close()
+  self.tbl.cursors[self], self.changes, self.noted = nil, {}, {}
 end
 
-return Queue
+return Cursor

@@ -6,11 +6,11 @@ local versions = require "sediment.table.rules.versions"
 local history = {}
 
 -- A tombstone is kept only if its key is in `rivals`, so that deleted keys take no memory.
-local function scan(self, p, start, time, rivals, only_tombstones)
-  local reader, message, code = self.log.reader(self.topic, p, start, false)
+local function scan(tbl, p, start, time, rivals, only_tombstones)
+  local reader, message, code = tbl.log.reader(tbl.topic, p, start, false)
   if not reader then return nil, message, code end
   local found = { records = {}, last = -1, has_gap = false, later = math.huge }
-  local expected, prefix = start, self.prefix or ""
+  local expected, prefix = start, tbl.prefix or ""
   while true do
     local offset, key, value, timestamp, headers = reader:next()
     if not offset and key then
@@ -38,15 +38,15 @@ local function scan(self, p, start, time, rivals, only_tombstones)
       found.later, found.later_time = offset, timestamp
     end
     expected = offset + 1
-    if self.pace then self.pace(record_size(key, value, headers)) end
+    if tbl.pace then tbl.pace(record_size(key, value, headers)) end
   end
   reader:close()
   return found
 end
 
 -- A cluster does not report how far it has cleaned, but it never cleans within the lag.
-local function cluster_bounds(self, found, now)
-  local config, message, code = self.topic:config()
+local function cluster_bounds(tbl, found, now)
+  local config, message, code = tbl.topic:config()
   if not config then return nil, message, code end
   if not tostring(config["cleanup.policy"]):find "compact" then return -1, 0 end
   local floor = found.adjacent ~= found.last + 1 and found.position > found.last + 1 and math.huge
@@ -56,15 +56,15 @@ local function cluster_bounds(self, found, now)
 end
 
 --- Returns what may have removed a record that the state needs, false, or nil, message, code.
-local function loss(self, p, found, time, now)
-  local start, log_end, floor, cleaned_end = self.log.bounds(self.topic, p)
+local function loss(tbl, p, found, time, now)
+  local start, log_end, floor, cleaned_end = tbl.log.bounds(tbl.topic, p)
   if not start then return nil, log_end, floor end
   if start > 0 and time < now then return ("records before %.0f were deleted"):format(start) end
   -- Timestamps need not rise with offsets, so a gap anywhere can hide a record from that time.
   if not found.has_gap then return false end
   if not cleaned_end then
     local code
-    floor, cleaned_end, code = cluster_bounds(self, found, now)
+    floor, cleaned_end, code = cluster_bounds(tbl, found, now)
     if not floor then return nil, cleaned_end, code end
   end
   -- Removing a record is harmless only if the record that superseded it is not after `time`.
@@ -77,15 +77,15 @@ local function loss(self, p, found, time, now)
 end
 
 -- Merges a partition into `winners`.
-local function read_partition(self, p, time, now, winners, only_tombstones)
-  local start, message, code = self.log.bounds(self.topic, p)
+local function read_partition(tbl, p, time, now, winners, only_tombstones)
+  local start, message, code = tbl.log.bounds(tbl.topic, p)
   local found, lost
-  if start then found, message, code = scan(self, p, start, time, winners, only_tombstones) end
-  if found then lost, message, code = loss(self, p, found, time, now) end
+  if start then found, message, code = scan(tbl, p, start, time, winners, only_tombstones) end
+  if found then lost, message, code = loss(tbl, p, found, time, now) end
   if not found or lost == nil then return nil, message, code end
   if lost then
     local text = "the state of %s-%d at time %.0f is no longer available: %s"
-    return nil, text:format(self.name, p, time, lost), "offset_out_of_range"
+    return nil, text:format(tbl.name, p, time, lost), "offset_out_of_range"
   end
   for key, version in pairs(found.records) do
     if not winners[key] or versions.beats(version, winners[key]) then winners[key] = version end
@@ -93,24 +93,24 @@ local function read_partition(self, p, time, now, winners, only_tombstones)
   return math.max(start, found.last + 1), found.has_dropped
 end
 
----@param self table the state table
+---@param tbl table the state table
 ---@param count integer its partitions
 ---@param time integer
 ---@param now integer
 ---@return table<string, sediment.table.version>? values
 ---@return any positions by partition, or the message
 ---@return string? code
-function history.read(self, count, time, now)
+function history.read(tbl, count, time, now)
   local winners, positions, again = {}, {}, {}
   for p = 0, count - 1 do
-    local position, has_dropped, code = read_partition(self, p, time, now, winners)
+    local position, has_dropped, code = read_partition(tbl, p, time, now, winners)
     if not position then return nil, has_dropped, code end
     positions[p] = position
     if has_dropped and p < count - 1 then again[#again + 1] = p end
   end
   -- A dropped tombstone may beat a value from a partition that was read later.
   for _, p in ipairs(again) do
-    local done, message, code = read_partition(self, p, time, now, winners, true)
+    local done, message, code = read_partition(tbl, p, time, now, winners, true)
     if not done then return nil, message, code end
   end
   for key, version in pairs(winners) do
@@ -120,16 +120,16 @@ function history.read(self, count, time, now)
 end
 
 --- Fails as `read` does if cleanup may have removed records of that state, but keeps no keys.
----@param self { log: table, topic: sediment.topic, name: string }
+---@param tbl { log: table, topic: sediment.topic, name: string }
 ---@param count integer its partitions
 ---@param time integer
 ---@param now integer
 ---@return true?
 ---@return any message
 ---@return string? code
-function history.verify(self, count, time, now)
+function history.verify(tbl, count, time, now)
   for p = 0, count - 1 do
-    local done, message, code = read_partition(self, p, time, now, {}, true)
+    local done, message, code = read_partition(tbl, p, time, now, {}, true)
     if not done then return nil, message, code end
   end
   return true

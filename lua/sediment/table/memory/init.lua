@@ -6,9 +6,9 @@
 --
 --   1. At any moment, also when `decode` or `on_change` raises or yields, `values`, `live` and `positions` agree. A position moves past a
 --      record after the record's value was set and before `on_change` hears of it; what was cut short is done again from there.
---   2. A key's value may still lie in the snapshot that the table began with (sediment/table/memory/snapshot/init.lua). Who looks at `values` for more
+--   2. A key's value may still lie in the snapshot that the table began with (snapshot/init.lua). Who looks at `values` for more
 --      than one key, or starts over, takes over all of it first.
-local Queue = require "sediment.table.memory.cursor"
+local Cursor = require "sediment.table.memory.cursor"
 local core = require "sediment.core"
 local check = require "sediment.base.check"
 local class = require "sediment.table.class"
@@ -18,15 +18,15 @@ local errors = require "sediment.base.errors"
 local history = require "sediment.table.memory.history"
 local index_keys = require "sediment.table.memory.index.keys"
 local iterator = require "sediment.table.memory.iterator"
-local lending = require "sediment.table.memory.invalidation"
+local invalidation = require "sediment.table.memory.invalidation"
 local lookahead = require "sediment.table.memory.lookahead"
 local origins = require "sediment.table.memory.origins"
 local published = require "sediment.table.memory.published"
 local retention = require "sediment.table.rules.retention"
-local scheduling = require "sediment.table.update.background"
+local background = require "sediment.table.update.background"
 local table_index = require "sediment.table.memory.index"
 local table_snapshot = require "sediment.table.memory.snapshot"
-local turn = require "sediment.table.update.lock"
+local lock = require "sediment.table.update.lock"
 local update = require "sediment.table.memory.follower"
 local warnings = require "sediment.table.rules.warnings"
 local watcher = require "sediment.table.watcher"
@@ -38,8 +38,8 @@ local to_key = class.to_key
 
 local PAST_STATE = "the table was opened with the option at, so it cannot change"
 
-local function save(job) return table_snapshot.save(job.state) end
-local function save_due(job) table_snapshot.save_due(job.state) end
+local function save(job) return table_snapshot.save(job.tbl) end
+local function save_due(job) table_snapshot.save_due(job.tbl) end
 
 --- Reads what has come since. Durable or not, what other processes have appended counts. Does the reading on the calling thread, in a Lua
 --- loop: `decode`, `on_change` and the functions of indexes may yield, and what they raise goes through to the caller and leaves the table
@@ -50,7 +50,7 @@ local function save_due(job) table_snapshot.save_due(job.state) end
 function Table:update()
   check_open(self, "update")
   if self.log.waits_on_network then self.scheduler:mode("update", "wait", 2) end
-  return turn.take(self, update)
+  return lock.take(self, update)
 end
 
 local function wait_for_news(self, deadline)
@@ -72,13 +72,13 @@ function Table:wait(timeout_ms)
   check_open(self, "wait")
   local deadline = class.deadline(self, timeout_ms)
   if self.time then return nil, PAST_STATE, "unsupported" end
-  if turn.holder(self) and not turn.can_wait(self) then return nil, turn.TAKEN, "busy" end
+  if lock.holder(self) and not lock.can_wait(self) then return nil, lock.TAKEN, "busy" end
   while true do
     local came, message, code = wait_for_news(self, deadline)
     self.was_deleted = self.was_deleted or code == "unknown_topic"
     if came == nil then return nil, message, code end
     if came ~= true then return 0 end
-    came, message, code = turn.take(self, update)
+    came, message, code = lock.take(self, update)
     if came ~= 0 or not self.scheduler:can_yield() or core.monotonic_ms() >= deadline then return came, message, code end
   end
 end
@@ -91,7 +91,7 @@ end
 
 local function value_of(self, key, instant)
   local old = self.before and published.entry(self, key)
-  if self.lent[key] and not old then lending.restore(self, key) end
+  if self.edited[key] and not old then invalidation.restore(self, key) end
   local value, deadline = self.values[key], self.origins.deadlines[key]
   if old then value, deadline = old.value, old.deadline
   elseif value == nil and self.saved then value, deadline = saved_value(self, key) end
@@ -118,9 +118,9 @@ local function entry(self, key, is_private, instant)
   local offset, timestamp, p
   if old then offset, timestamp, p, deadline = old.offset, old.timestamp, old.partition, old.deadline
   else offset, timestamp, p = origins.get(self.origins, self.values, key) end
-  if is_private and type(value) == "table" then value = lending.copy(self, key, value, old, p, offset) end
+  if is_private and type(value) == "table" then value = invalidation.copy(self, key, value, old, p, offset) end
   if offset ~= origins.UNKNOWN then return value, offset, timestamp, p, deadline end
-  if self.is_inside(self) then errors.fail("busy", turn.TAKEN) end
+  if self.is_inside(self) then errors.fail("busy", lock.TAKEN) end
   self.starts[p], self.summary = nil, false
   errors.must(self.read_on(self))
   return entry(self, key, is_private, instant)
@@ -178,11 +178,11 @@ end
 -- ---------------------------------------------------------------------------------------------------------------- for table/write.lua
 
 local function before_write(self, key)
-  if self.decode then lending.mark(self, key) end
+  if self.decode then invalidation.mark(self, key) end
   if self.time then return PAST_STATE, "readonly" end
   if self.is_readonly then return self.is_readonly, "readonly" end
   if self.prefix and key:sub(1, #self.prefix) ~= self.prefix then return "the key does not start with the table's prefix", "readonly" end
-  if self.is_inside(self) then return turn.TAKEN, "busy" end
+  if self.is_inside(self) then return lock.TAKEN, "busy" end
 end
 
 -- A small JSON number is the only decoded value that need not be read from the log again.
@@ -208,7 +208,7 @@ local function holds(self, key)
 end
 
 local function apply_next(job, p, key, value, offset, timestamp, deadline)
-  local self = job.state
+  local self = job.tbl
   if not contents.apply(job, p, key, value, offset, timestamp, deadline) or job.is_over then return false end
   self.checked[p], self.ends[p] = offset + 1, offset + 1
   return true
@@ -217,13 +217,13 @@ end
 local function apply_own(self, key, value, offset, p, partitions, timestamp, log_start, deadline)
   local is_next = self.positions[p] == offset and self.checked[p] == offset and self.starts[p] == log_start
   if self.before then return false end
-  if not is_next or self.seen[p] or partitions ~= self.partitions or type(value) == "number" or turn.holder(self) then return false end
+  if not is_next or self.seen[p] or partitions ~= self.partitions or type(value) == "number" or lock.holder(self) then return false end
   local applied
-  if self.decode or self.on_change or self.queues or self.indexes then
-    applied = turn.take(self, apply_next, p, key, value, offset, timestamp, deadline)
-  else applied = apply_next(self.unyielding_job, p, key, value, offset, timestamp, deadline) end
+  if self.decode or self.on_change or self.cursors or self.indexes then
+    applied = lock.take(self, apply_next, p, key, value, offset, timestamp, deadline)
+  else applied = apply_next(self.unlocked_update, p, key, value, offset, timestamp, deadline) end
   if self.closed then return true end
-  if self.snapshot_name and table_snapshot.is_due(self) then turn.take(self, save_due) end
+  if self.snapshot_name and table_snapshot.is_due(self) then lock.take(self, save_due) end
   applied = applied and not next(self.unsettled)
   self.summary = applied and self.summary and self.summary + 1
   return applied and (partitions == 1 or self.summary == self.log.bounds_sum(self.topic))
@@ -242,8 +242,8 @@ function Table:snapshot()
   if self.no_snapshots then return nil, self.no_snapshots, "unsupported" end
   self.scheduler:mode("snapshot", "work", 2)
   if not self.snapshot_name then error("snapshot: the table was opened without the option snapshot", 2) end
-  if not turn.holder(self) then lending.restore_all(self) end
-  return turn.take(self, save)
+  if not lock.holder(self) then invalidation.restore_all(self) end
+  return lock.take(self, save)
 end
 
 ---@class sediment.table_stats
@@ -266,7 +266,7 @@ end
 function Table:stats()
   check_open(self, "stats")
   table_snapshot.settle(self)
-  return retention.add_stats(self, scheduling.add_stats(self, {
+  return retention.add_stats(self, background.add_stats(self, {
     keys = (published.view(self) or self).live, changes = self.changes,
     origin = self.origin, note = self.note or nil, note_code = self.note_code or nil,
     snapshot_failure = self.failure or nil,
@@ -279,8 +279,8 @@ local function save_at_close(self)
   table_snapshot.settle(self, true)
   if self.closed or not (self.snapshot_name and self.unsaved and self.scheduler:allows "work") then return true end
   if self.life.closed then return nil, "no snapshot was written: the store was closed before the table", "closed" end
-  if not turn.holder(self) then pcall(lending.restore_all, self) end
-  return turn.take(self, save)
+  if not lock.holder(self) then pcall(invalidation.restore_all, self) end
+  return lock.take(self, save)
 end
 
 --- Writes the snapshot, if there is to be one, and lets go of the values. May be called again. After its store is closed, nothing can be
@@ -292,18 +292,18 @@ function Table:close()
   check.receiver(self, Table, "close", 2)
   local ok, saved, message, code = pcall(save_at_close, self)
   self.closed = true
-  turn.revoke(self)
+  lock.revoke(self)
   self.scheduler:notify()
   if self.saved then self.saved:close() end
   self.values, self.origins, self.indexes, self.saved, self.live = {}, origins.new(), false, false, 0
-  self.versions, self.lent, self.texts, self.before = {}, {}, false, false
+  self.versions, self.edited, self.texts, self.before = {}, {}, false, false
   if not ok then error(saved, 0) end
   return true, message, code
 end
 
 -- ------------------------------------------------------------------------------------------------------------------------------ opening
 
-local function read_on(self) return turn.take(self, update) end
+local function read_on(self) return lock.take(self, update) end
 
 local function switch_topic(self, topic)
   self.topic, self.was_deleted, self.summary = topic, true, false
@@ -313,8 +313,8 @@ end
 class.complete(Table, {
   iterate = all_values, find = entry, stored = stored, holds = holds, get_private = get_private, locate = contents.locate,
   versions_of = contents.versions, forgotten_in = contents.forgotten_in,
-  before_write = before_write, apply_own = apply_own, is_inside = turn.is_inside,
-  read_on = read_on, refresh = read_on, switch_topic = switch_topic, new_cursor = Queue.new,
+  before_write = before_write, apply_own = apply_own, is_inside = lock.is_inside,
+  read_on = read_on, refresh = read_on, switch_topic = switch_topic, new_cursor = Cursor.new,
 })
 
 -- Adds the fields of a table in memory to those that all tables have; see fields.lua.
@@ -322,12 +322,12 @@ local function new(self, options)
   for name, value in pairs {
     on_change = options.on_change or false, time = options.time or false,
     follow = options.follow or false, prefix = options.prefix or false,
-    is_readonly = options.is_readonly or false, is_open = false, unyielding_job = { state = self },
+    is_readonly = options.is_readonly or false, is_open = false, unlocked_update = { tbl = self },
     values = {}, live = 0, added = 0, origins = origins.new(),
     indexes = options.index and table_index.new(options.index, warnings.of(self)) or false,
     versions = {}, unsettled = {}, forgotten_ms = -math.huge, kept_since = {}, malformed = false,
     home = true, starts = {}, checked = {}, floors = {}, seen = {}, last = {}, read_at = {},
-    summary = false, lent = {}, texts = self.decode and {}, before = false, queues = false,
+    summary = false, edited = {}, texts = self.decode and {}, before = false, cursors = false,
     origin = "log", snapshot_name = options.snapshot_name or false, schema = options.schema,
     snapshot_every = options.snapshot_every, no_snapshots = options.no_snapshots or false,
     note = options.no_snapshots or false, note_code = options.no_snapshots and "unsupported" or false,
@@ -338,12 +338,12 @@ local function new(self, options)
 end
 
 local function begin_in_past(job, n)
-  local self = job.state
+  local self = job.tbl
   local records, positions, code = history.read(self, n, self.time, self.log.now(self.store))
   if not records then return nil, positions, code end
   self.home = { partitioner = "murmur2", partitions = 1 }      -- Each key comes once, so none has versions to compare.
   for key, r in pairs(records) do
-    if self.pace then turn.pace(job, #r.value) end
+    if self.pace then lock.pace(job, #r.value) end
     self.positions[r.partition] = nil
     contents.apply(job, r.partition, key, r.value, r.offset, r.timestamp, r.deadline)
   end
@@ -353,7 +353,7 @@ end
 
 -- The first reading. What the snapshot has is told first.
 local function begin(job)
-  local self = job.state
+  local self = job.tbl
   local n, message, code = self.topic:partitions()
   if not n then return nil, message, code end
   if self.time then return begin_in_past(job, n) end
@@ -367,7 +367,7 @@ end
 
 return function(fields, options)
   local self = new(fields, options)
-  local changes, message, code = turn.take(self, begin)
+  local changes, message, code = lock.take(self, begin)
   if not changes then return nil, message, code end
   self.is_open = true
   return self

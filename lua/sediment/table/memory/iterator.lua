@@ -1,6 +1,6 @@
 -- Iterates over keys of an in-memory table that may change during the loop.
 local deadlines = require "sediment.table.rules.deadlines"
-local lending = require "sediment.table.memory.invalidation"
+local invalidation = require "sediment.table.memory.invalidation"
 local published = require "sediment.table.memory.published"
 
 local function remaining(set, before, visited, count)
@@ -16,20 +16,20 @@ local function remaining(set, before, visited, count)
 end
 
 --- `next` is undefined once a key has been added, so the rest is then listed.
----@param self table
+---@param tbl table
 ---@param set table<string, any> the table's values, or a group of an index
 ---@param prefix string
 ---@param counter string the field of the table that rises when the set may have grown
 ---@param name? string the index, with the group's `place` in it
 ---@param place? any
 ---@return fun(): string?, any
-return function(self, set, prefix, counter, name, place)
+return function(tbl, set, prefix, counter, name, place)
   local visited, count, listed, key = {}, 0, nil, nil
-  local known, length, is_done = self[counter], #prefix, false
+  local known, length, is_done = tbl[counter], #prefix, false
   return function()
     if is_done then return nil end
-    if not listed and (self[counter] ~= known or self.before and published.view(self)) then
-      listed, count = remaining(set, self.before, visited, count), 0
+    if not listed and (tbl[counter] ~= known or tbl.before and published.view(tbl)) then
+      listed, count = remaining(set, tbl.before, visited, count), 0
     end
     while not is_done do
       count = count + 1
@@ -37,15 +37,15 @@ return function(self, set, prefix, counter, name, place)
       if not listed then visited[count] = key end
       is_done = key == nil
       if key ~= nil and (length == 0 or key:sub(1, length) == prefix) then
-        local old = self.before and published.entry(self, key)
-        if self.lent[key] and not old then lending.restore(self, key) end
-        local deadline, value = self.origins.deadlines[key], self.values[key]
+        local old = tbl.before and published.entry(tbl, key)
+        if tbl.edited[key] and not old then invalidation.restore(tbl, key) end
+        local deadline, value = tbl.origins.deadlines[key], tbl.values[key]
         local is_member = set[key] ~= nil
         if old then
           deadline, value = old.deadline, old.value
           is_member = published.is_member(old, name, place)
         end
-        local is_live = not (deadline and deadlines.has_passed(self, deadline))
+        local is_live = not (deadline and deadlines.has_passed(tbl, deadline))
         if is_live and is_member then return key, value end
       end
     end

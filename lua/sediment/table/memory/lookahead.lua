@@ -1,18 +1,18 @@
 -- Reads of an in-memory table that do not move its position.
 local record_size = require "sediment.topic.record_size"
-local turn = require "sediment.table.update.lock"
+local lock = require "sediment.table.update.lock"
 local versions = require "sediment.table.rules.versions"
 
 local lookahead = {}
 
 --- Returns the value and headers of one record, false if it has left the log, or a failure.
----@param state table
+---@param tbl table
 ---@param key string
 ---@param p integer
 ---@param offset integer
 ---@return string|false|nil, any, string?
-function lookahead.fetch(state, key, p, offset)
-  local reader, message, code = state.log.reader(state.topic, p, offset, false)
+function lookahead.fetch(tbl, key, p, offset)
+  local reader, message, code = tbl.log.reader(tbl.topic, p, offset, false)
   if code == "offset_out_of_range" then return false end
   if not reader then return nil, message, code end
   local found, its_key, value, _, headers = reader:next()
@@ -22,32 +22,32 @@ function lookahead.fetch(state, key, p, offset)
 end
 
 -- A read that fails only leaves a replacement unnoticed.
-local function unread_versions(job, p)
-  local state, found = job.state, {}
-  local start = state.log.bounds(state.topic, p)
-  local from = start and math.max(start, state.starts[p] and state.positions[p] or 0)
-  local reader = from and state.log.reader(state.topic, p, from, false)
+local function unread_versions(update, p)
+  local tbl, found = update.tbl, {}
+  local start = tbl.log.bounds(tbl.topic, p)
+  local from = start and math.max(start, tbl.starts[p] and tbl.positions[p] or 0)
+  local reader = from and tbl.log.reader(tbl.topic, p, from, false)
   if not reader then return found end
   for offset, key, value, timestamp, headers in reader.next, reader do
     if key then
       found[key] = { partition = p, offset = offset, timestamp = timestamp, value = value ~= nil }
     end
-    if state.pace then turn.pace(job, record_size(key, value, headers)) end
+    if tbl.pace then lock.pace(update, record_size(key, value, headers)) end
   end
   reader:close()
   return found
 end
 
 --- Whether a record that the table has yet to apply replaces this version.
----@param job table
+---@param update table
 ---@param key string
 ---@param version sediment.table.version
 ---@return boolean
-function lookahead.is_replaced(job, key, version)
-  job.unread = job.unread or {}
-  for p = 0, job.state.partitions - 1 do
-    job.unread[p] = job.unread[p] or unread_versions(job, p)
-    local later = job.unread[p][key]
+function lookahead.is_replaced(update, key, version)
+  update.unread = update.unread or {}
+  for p = 0, update.tbl.partitions - 1 do
+    update.unread[p] = update.unread[p] or unread_versions(update, p)
+    local later = update.unread[p][key]
     if later and p == version.partition and later.offset > version.offset then return true end
     if later and p ~= version.partition and versions.beats(later, version) then return true end
   end

@@ -5,7 +5,7 @@
 -- before anyone looks, so the old entries go into a flat undo log, and are indexed on demand.
 local index_keys = require "sediment.table.memory.index.keys"
 local origins = require "sediment.table.memory.origins"
-local turn = require "sediment.table.update.lock"
+local lock = require "sediment.table.update.lock"
 
 local published = {}
 
@@ -21,23 +21,23 @@ local SHORT_LOG = 4096
 ---@field positions table<integer, integer>
 
 --- Call before an update. An earlier one may have left `before` set.
----@param self table
+---@param tbl table
 ---@param may_pause boolean whether the update can yield or raise
-function published.retain(self, may_pause)
-  if self.before or not self.is_open then return end
-  if not (may_pause or self.log.hides_partial_round(self, self.positions)) then return end
+function published.retain(tbl, may_pause)
+  if tbl.before or not tbl.is_open then return end
+  if not (may_pause or tbl.log.hides_partial_round(tbl, tbl.positions)) then return end
   local positions = {}
-  for p, position in pairs(self.positions) do positions[p] = position end
-  self.before = { entries = {}, undo = {}, size = 0, live = self.live, positions = positions }
+  for p, position in pairs(tbl.positions) do positions[p] = position end
+  tbl.before = { entries = {}, undo = {}, size = 0, live = tbl.live, positions = positions }
 end
 
 --- A failed update shows the records that it has applied, unless they may be part of a transaction.
----@param self table
+---@param tbl table
 ---@param has_raised boolean
-function published.after_failure(self, has_raised)
-  local before = self.before ---@type sediment.table.before|false
-  if before and not self.log.hides_partial_round(self, before.positions, has_raised) then
-    self.before = false
+function published.after_failure(tbl, has_raised)
+  local before = tbl.before ---@type sediment.table.before|false
+  if before and not tbl.log.hides_partial_round(tbl, before.positions, has_raised) then
+    tbl.before = false
   end
 end
 
@@ -51,34 +51,34 @@ function published.entries(before)
     entries[key] = entries[key] or rawequal(value, ABSENT) and ABSENT or {
       value = value, offset = undo[row + 2] or nil, timestamp = undo[row + 3],
       partition = undo[row + 4], text = undo[row + 5] or nil,
-      deadline = extras.deadline, is_lent = extras.is_lent, places = extras.places,
+      deadline = extras.deadline, is_edited = extras.is_edited, places = extras.places,
     }
   end
   before.size = 0
   return entries
 end
 
-local function extras_of(self, key)
-  local deadline, is_lent = self.origins.deadlines[key], self.lent[key]
-  if not (deadline or is_lent or self.indexes) then return false end
-  local places = self.indexes and {}
-  for name, index in pairs(self.indexes or ABSENT) do places[name] = index.places[key] end
-  return { deadline = deadline, is_lent = is_lent, places = places }
+local function extras_of(tbl, key)
+  local deadline, is_edited = tbl.origins.deadlines[key], tbl.edited[key]
+  if not (deadline or is_edited or tbl.indexes) then return false end
+  local places = tbl.indexes and {}
+  for name, index in pairs(tbl.indexes or ABSENT) do places[name] = index.places[key] end
+  return { deadline = deadline, is_edited = is_edited, places = places }
 end
 
 --- Call before a key changes while `before` is set.
----@param self table
+---@param tbl table
 ---@param key string
 ---@param value any its present one
-function published.save(self, key, value)
-  local before = self.before ---@type sediment.table.before
+function published.save(tbl, key, value)
+  local before = tbl.before ---@type sediment.table.before
   -- A longer log has keys that repeat, and would grow with the number of records.
-  if before.size > (SHORT_LOG + before.live + self.live) * FIELDS then published.entries(before) end
+  if before.size > (SHORT_LOG + before.live + tbl.live) * FIELDS then published.entries(before) end
   if before.entries[key] then return end
   local offset, timestamp, p = false, false, false ---@type any, any, any
   -- Locating a key from a bulk load takes a scan, which is left to a reader that needs it.
-  if self.origins.slots[key] then
-    offset, timestamp, p = origins.get(self.origins, self.values, key)
+  if tbl.origins.slots[key] then
+    offset, timestamp, p = origins.get(tbl.origins, tbl.values, key)
   end
   if value == nil then value = ABSENT end
   local undo, n = before.undo, before.size
@@ -87,20 +87,20 @@ function published.save(self, key, value)
   undo[n + 3] = offset
   undo[n + 4] = timestamp
   undo[n + 5] = p
-  undo[n + 6] = self.texts and self.texts[key] or false
-  undo[n + 7] = extras_of(self, key)
+  undo[n + 6] = tbl.texts and tbl.texts[key] or false
+  undo[n + 7] = extras_of(tbl, key)
   before.size = n + FIELDS
 end
 
 --- Returns `before`, unless the caller must read the table itself.
----@param self table
+---@param tbl table
 ---@return sediment.table.before|false
-function published.view(self)
-  return self.before and not turn.is_running(self) and self.before
+function published.view(tbl)
+  return tbl.before and not lock.is_running(tbl) and tbl.before
 end
 
-local function locate_loaded(self, before)
-  local rows, position = origins.rows(self.origins, 0), before.positions[0] or 0
+local function locate_loaded(tbl, before)
+  local rows, position = origins.rows(tbl.origins, 0), before.positions[0] or 0
   for row = 1, rows.size, 3 do
     local entry = rows[row] and before.entries[rows[row]]
     if entry and entry ~= ABSENT and not entry.offset and rows[row + 1] < position then
@@ -110,18 +110,18 @@ local function locate_loaded(self, before)
 end
 
 --- Returns the entry that the caller must see instead of the table's, or nil.
----@param self table
+---@param tbl table
 ---@param key string
 ---@param with_origin? boolean
 ---@return table?
-function published.entry(self, key, with_origin)
-  local before = published.view(self)
+function published.entry(tbl, key, with_origin)
+  local before = published.view(tbl)
   local entry = before and published.entries(before)[key]
   if not (before and entry) or entry == ABSENT then return entry or nil end
-  local must_decode = entry.is_lent and entry.text -- lending.lua
-  if (with_origin or must_decode) and not entry.offset then locate_loaded(self, before) end
+  local must_decode = entry.is_edited and entry.text -- lending.lua
+  if (with_origin or must_decode) and not entry.offset then locate_loaded(tbl, before) end
   if must_decode then
-    entry.value, entry.is_lent = self.decode(entry.text, key, entry.partition, entry.offset), nil
+    entry.value, entry.is_edited = tbl.decode(entry.text, key, entry.partition, entry.offset), nil
   end
   return entry
 end
@@ -136,14 +136,14 @@ function published.is_member(entry, name, place)
 end
 
 --- Corrects the present size of a group of an index.
----@param self table
+---@param tbl table
 ---@param group table<string, true>
 ---@param size integer
 ---@param name string
 ---@param place any
 ---@return integer
-function published.group_size(self, group, size, name, place)
-  local before = published.view(self)
+function published.group_size(tbl, group, size, name, place)
+  local before = published.view(tbl)
   for key, entry in pairs(before and published.entries(before) or ABSENT) do
     size = size + (published.is_member(entry, name, place) and 1 or 0) - (group[key] and 1 or 0)
   end

@@ -24,27 +24,27 @@ local PAUSE_MS, ROWS, FETCHES = 1000, 2000, 16
 local function is_due(search, now) return math.abs(now - search.time) >= PAUSE_MS end
 
 --- Whether an update has work even if the log is unchanged.
----@param state table
+---@param tbl table
 ---@return boolean
-function reclaimed.is_due(state)
-  local now = state.log.now(state.store)
-  for _, search in pairs(state.searches) do
+function reclaimed.is_due(tbl)
+  local now = tbl.log.now(tbl.store)
+  for _, search in pairs(tbl.searches) do
     if is_due(search, now) then return true end
   end
   return false
 end
 
-local function step(state, p, search)
-  local rows, fetches = origins.rows(state.origins, p), 0
+local function step(tbl, p, search)
+  local rows, fetches = origins.rows(tbl.origins, p), 0
   local first = search.row <= rows.size and search.row or 1
   for row = first, math.min(rows.size, first + 3 * ROWS), 3 do
     local key, offset = rows[row], rows[row + 1]
     search.row = row + 3
     local is_overdue = key and offset <= search.floor
-      and expiry.has_passed(state, state.origins.deadlines[key])
-      and origins.get(state.origins, state.values, key) == offset
+      and expiry.has_passed(tbl, tbl.origins.deadlines[key])
+      and origins.get(tbl.origins, tbl.values, key) == offset
     if is_overdue then
-      if lookahead.fetch(state, key, p, offset) == false then return true end
+      if lookahead.fetch(tbl, key, p, offset) == false then return true end
       fetches = fetches + 1
       if fetches == FETCHES then break end
     end
@@ -53,22 +53,22 @@ local function step(state, p, search)
 end
 
 --- Whether the partition must be rebuilt. Call it when the table has read to the end.
----@param job table
+---@param update table
 ---@param p integer
 ---@param floor integer
 ---@return boolean
-function reclaimed.has_any(job, p, floor)
+function reclaimed.has_any(update, p, floor)
   if floor < 0 then return false end
-  local state = job.state
-  state.searches = state.searches or {}
-  local search, now = state.searches[p] or { row = 1 }, state.log.now(state.store)
+  local tbl = update.tbl
+  tbl.searches = tbl.searches or {}
+  local search, now = tbl.searches[p] or { row = 1 }, tbl.log.now(tbl.store)
   if floor == search.floor and not is_due(search, now) then return false end
-  state.searches[p], search.floor, search.time = search, floor, now
-  local config, version = state.log.changed_config(state.topic, search.config_version)
+  tbl.searches[p], search.floor, search.time = search, floor, now
+  local config, version = tbl.log.changed_config(tbl.topic, search.config_version)
   if config then search.has_expiry, search.config_version = config["key.expiry"], version end
   if not search.has_expiry then return false end
-  if state.saved and state.queues then table_snapshot.recall_all(state) end
-  return not job.is_over and step(state, p, search)
+  if tbl.saved and tbl.cursors then table_snapshot.recall_all(tbl) end
+  return not update.is_over and step(tbl, p, search)
 end
 
 return reclaimed

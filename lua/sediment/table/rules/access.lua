@@ -62,35 +62,35 @@ access.JOB_TRANSACTION = new_signature(1, access.UNCOMMITTED, { partition = true
 -- ---- reading ----
 
 --- Whether a write of the key can change the table.
----@param state table
+---@param tbl table
 ---@param key string
 ---@return boolean
-function access.covers(state, key)
-  local prefix = state.prefix
-  return not (state.time or state.is_readonly or prefix and key:sub(1, #prefix) ~= prefix)
+function access.covers(tbl, key)
+  local prefix = tbl.prefix
+  return not (tbl.time or tbl.is_readonly or prefix and key:sub(1, #prefix) ~= prefix)
 end
 
 --- The caller may edit the value and then fail, so nobody else has it.
----@param state table
+---@param tbl table
 ---@param key string
 ---@param instant? sediment.table.instant
 ---@return any value
-function access.private_value(state, key, instant)
-  return (state.get_private(state, key, instant))
+function access.private_value(tbl, key, instant)
+  return (tbl.get_private(tbl, key, instant))
 end
 
 --- The value of a buffered write. Its deadline does not limit the instant, since no other writer
 --- can have seen the key expire.
----@param state table
+---@param tbl table
 ---@param key string
 ---@param text? string
 ---@param deadline? integer
 ---@param instant? sediment.table.instant
 ---@return any
-function access.own_value(state, key, text, deadline, instant)
-  if not text or deadline and deadline <= deadlines.now(state, instant) then return nil end
-  if not state.decode then return text end
-  return (state.decode(text, key, access.UNCOMMITTED, access.UNCOMMITTED))
+function access.own_value(tbl, key, text, deadline, instant)
+  if not text or deadline and deadline <= deadlines.now(tbl, instant) then return nil end
+  if not tbl.decode then return text end
+  return (tbl.decode(text, key, access.UNCOMMITTED, access.UNCOMMITTED))
 end
 
 -- ---- writing ----
@@ -134,12 +134,12 @@ function access.condition(signature, method, options)
   return offset, p
 end
 
-local function encode(signature, state, method, value)
+local function encode(signature, tbl, method, value)
   local ok, text = false, "string or finite number expected, got nil; use delete to remove a key"
-  if value ~= nil and state.format then
-    ok, text = pcall(codec.encode, state.format, value)
+  if value ~= nil and tbl.format then
+    ok, text = pcall(codec.encode, tbl.format, value)
   elseif value ~= nil then
-    ok, text = pcall(state.encode, value)
+    ok, text = pcall(tbl.encode, value)
   end
   if not ok then usage.reject(method, signature.shift + 2, "value: " .. check.bare(text)) end
   return text
@@ -147,10 +147,10 @@ end
 
 local ROUNDED = "a float between 2^53 and 2^64 may be a rounded id; pass its digits as a string"
 
-local function check_number(signature, state, method, number)
+local function check_number(signature, tbl, method, number)
   if not rounding.may_be_id(number) then return end
-  if state.kv then usage.reject(method, signature.shift + 2, "value: " .. ROUNDED) end
-  warnings.log(state, ROUNDED)
+  if tbl.kv then usage.reject(method, signature.shift + 2, "value: " .. ROUNDED) end
+  warnings.log(tbl, ROUNDED)
 end
 
 -- Returns the ttl if that is the only option. A loop or a call of C would split LuaJIT's trace,
@@ -160,21 +160,21 @@ local only_ttl = not compiled.ffi and core.only_ttl or function(options)
     and getmetatable(options) == nil and options.ttl
 end
 
-local function with_ttl(state, text, options, ttl, ms)
+local function with_ttl(tbl, text, options, ttl, ms)
   ms = ms or durations[ttl] or access.ttl_ms("put", nil, ttl)
-  if (ms or HUGE) > state.longest_ttl then state.longest_ttl, state.unchecked = ms or HUGE, -1 end
-  if state.unchecked < 0 then retention.check_write(state, options) end
+  if (ms or HUGE) > tbl.longest_ttl then tbl.longest_ttl, tbl.unchecked = ms or HUGE, -1 end
+  if tbl.unchecked < 0 then retention.check_write(tbl, options) end
   return true, text, options, nil, ms
 end
 
-local function separate(signature, state, method, text, options)
+local function separate(signature, tbl, method, text, options)
   local argument = signature.shift > 0 and (method == "delete" and 3 or 4) or nil
   usage.check_options(method, argument, options, signature.options[method])
   local ttl = access.ttl_ms(method, nil, options.ttl) or HUGE
   local offset, p = access.condition(signature, method, options)
   local keeps_ttl = options.keep_ttl
-  if text and ttl > state.longest_ttl and not (keeps_ttl or options.headers) then
-    state.longest_ttl, state.unchecked = ttl, -1
+  if text and ttl > tbl.longest_ttl and not (keeps_ttl or options.headers) then
+    tbl.longest_ttl, tbl.unchecked = ttl, -1
   end
   if offset ~= nil or keeps_ttl ~= nil then
     options = check.copy_with(options, "keep_ttl")
@@ -183,7 +183,7 @@ local function separate(signature, state, method, text, options)
   options = next(options) and options
   if method == "add" then offset = false end
   if offset == nil and not keeps_ttl then
-    if text and state.unchecked < 0 then retention.check_write(state, options) end
+    if text and tbl.unchecked < 0 then retention.check_write(tbl, options) end
     return true, text, options
   end
   return true, text, options, {
@@ -196,33 +196,33 @@ end
 --- a change if the write depends on the key's present entry; or nil, message, code. For a string
 --- whose only option is a ttl, its milliseconds follow.
 ---@param signature sediment.table.signature
----@param state table
+---@param tbl table
 ---@param method "put"|"add"|"delete"
 ---@param key string
 ---@param value any
 ---@param options any
 ---@return true?, any, any, sediment.table.rules.change?, integer?
-function access.prepare(signature, state, method, key, value, options)
-  local message, code = state.before_write(state, key)
+function access.prepare(signature, tbl, method, key, value, options)
+  local message, code = tbl.before_write(tbl, key)
   if message and (value ~= nil or method == "delete") then return nil, message, code end
-  if (state.encode or state.format or value == nil) and method ~= "delete" then
-    value = encode(signature, state, method, value)
+  if (tbl.encode or tbl.format or value == nil) and method ~= "delete" then
+    value = encode(signature, tbl, method, value)
   end
   local kind = type(value)
-  if kind == "number" and not (state.encode or state.format) then
-    check_number(signature, state, method, value)
+  if kind == "number" and not (tbl.encode or tbl.format) then
+    check_number(signature, tbl, method, value)
   end
-  state.unchecked = state.unchecked - 1
+  tbl.unchecked = tbl.unchecked - 1
   if options ~= nil or method == "add" then
     if method == "put" and kind == "string" then
       local ttl, ms = only_ttl(options)
-      if ttl then return with_ttl(state, value, options, ttl, ms) end
+      if ttl then return with_ttl(tbl, value, options, ttl, ms) end
     end
-    return separate(signature, state, method, value, options == nil and {} or options)
+    return separate(signature, tbl, method, value, options == nil and {} or options)
   end
-  if value and (state.unchecked < 0 or state.longest_ttl < HUGE) then
-    state.longest_ttl = HUGE
-    retention.check_write(state)
+  if value and (tbl.unchecked < 0 or tbl.longest_ttl < HUGE) then
+    tbl.longest_ttl = HUGE
+    retention.check_write(tbl)
   end
   return true, value
 end

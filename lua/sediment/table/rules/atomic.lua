@@ -14,19 +14,19 @@ local EXACT = 2 ^ 53
 local SYNC = { sync = true }
 local number_type, to_integer = rawget(math, "type"), rawget(math, "tointeger")
 
-local function apply(modify, writer, state, key, change)
-  local message, code = state.before_write(state, key)
+local function apply(modify, writer, tbl, key, change)
+  local message, code = tbl.before_write(tbl, key)
   if message then return nil, message, code end
-  return modify(writer, state, key, change)
+  return modify(writer, tbl, key, change)
 end
 
 --- Any other read-modify-write on a table. Returns as put, or false if it wrote nothing.
----@param state table
+---@param tbl table
 ---@param key string
 ---@param decide sediment.table.decide
 ---@return any, any, string?
-function atomic.modify(state, key, decide)
-  return apply(write.modify, nil, state, key, { method = "modify", decide = decide })
+function atomic.modify(tbl, key, decide)
+  return apply(write.modify, nil, tbl, key, { method = "modify", decide = decide })
 end
 
 local function missing(key) return nil, "there is no key " .. shown_key(key), "not_found" end
@@ -72,16 +72,16 @@ atomic.sum = sum_of
 
 ---@param modify sediment.table.modify
 ---@param writer any
----@param state table
+---@param tbl table
 ---@param key string
 ---@param step number this and the rest are from incr_arguments
 ---@param init? number
 ---@param ms? integer
 ---@param sync? boolean
 ---@return number?, string?, string?
-function atomic.incr(modify, writer, state, key, step, init, ms, sync)
+function atomic.incr(modify, writer, tbl, key, step, init, ms, sync)
   local old, sum
-  local format = state.format
+  local format = tbl.format
   if format and not format.is_number then
     usage.raise(("incr: the values of the format %s are not numbers"):format(format.name))
   end
@@ -94,7 +94,7 @@ function atomic.incr(modify, writer, state, key, step, init, ms, sync)
     return sum and (core.key(sum) or sum) or nil, deadline
   end
   local change = { method = "incr", decide = decide, options = sync and SYNC or nil }
-  local offset, message, code = apply(modify, writer, state, key, change)
+  local offset, message, code = apply(modify, writer, tbl, key, change)
   if offset then return sum end
   if offset == nil then return nil, message, code end
   if old == nil then return missing(key) end
@@ -127,12 +127,12 @@ end
 
 ---@param modify sediment.table.modify
 ---@param writer any
----@param state table
+---@param tbl table
 ---@param key string
 ---@param change sediment.table.rules.change from `expiry`
 ---@return true?, string?, string?
-function atomic.expire(modify, writer, state, key, change)
-  local offset, message, code = apply(modify, writer, state, key, change)
+function atomic.expire(modify, writer, tbl, key, change)
+  local offset, message, code = apply(modify, writer, tbl, key, change)
   if offset == false then return missing(key) end
   if not offset then return nil, message, code end
   return true

@@ -60,7 +60,7 @@ local function describe(offset)
 end
 
 -- Returns why the key is not as expected, or nil.
-local function conflict(change, state, key, offset, p)
+local function conflict(change, tbl, key, offset, p)
   local expected, partition = change.if_offset, change.if_partition
   if (offset or false) ~= expected then
     if change.method == "add" then return "exists" end
@@ -69,27 +69,27 @@ local function conflict(change, state, key, offset, p)
     return nil
   elseif p ~= (partition or p) then
     return ("is in partition %d, not %.0f"):format(p, partition)
-  elseif offsets.is_ambiguous(state, key, offset, p, partition ~= nil) then
+  elseif offsets.is_ambiguous(tbl, key, offset, p, partition ~= nil) then
     return "may have had this offset in another partition or a deleted topic; read its entry again"
   end
 end
 
 -- Returns as `stored`. Only `decide` needs the bytes, which may have to come from the log.
-local function read(change, state, key, own, instant)
+local function read(change, tbl, key, own, instant)
   if own then
-    if access.own_value(state, key, own.text, own.deadline, instant) == nil then return nil end
+    if access.own_value(tbl, key, own.text, own.deadline, instant) == nil then return nil end
     return own.text, access.UNCOMMITTED, access.UNCOMMITTED, own.deadline
   end
-  if change.decide then return state.stored(state, key, instant) end
-  local _, offset, _, p, deadline = state.find(state, key, false, instant)
+  if change.decide then return tbl.stored(tbl, key, instant) end
+  local _, offset, _, p, deadline = tbl.find(tbl, key, false, instant)
   return offset and true, offset, p, deadline
 end
 
 -- Returns as lookahead.fetch. Only the log has a record's other headers.
-local function with_headers(state, key, own, text, offset, p)
+local function with_headers(tbl, key, own, text, offset, p)
   if own then return text, own.headers end
-  if state.map and state.map:lacks_headers(key, offset, p) then return text end
-  return lookahead.fetch(state, key, p, offset)
+  if tbl.map and tbl.map:lacks_headers(key, offset, p) then return text end
+  return lookahead.fetch(tbl, key, p, offset)
 end
 
 -- The headers of the record with which `expire` repeats a value.
@@ -99,10 +99,10 @@ local function renewed(own, headers, value)
   return renewal.set(headers, value)
 end
 
-local function resolve(change, state, key, own, instant)
-  local text, offset, p, deadline = read(change, state, key, own, instant)
+local function resolve(change, tbl, key, own, instant)
+  local text, offset, p, deadline = read(change, tbl, key, own, instant)
   if text == false then return "again" end
-  local problem = change.if_offset ~= nil and conflict(change, state, key, offset, p)
+  local problem = change.if_offset ~= nil and conflict(change, tbl, key, offset, p)
   if problem then return nil, "key " .. shown_key(key) .. " " .. problem, "conflict" end
   local options = change.options
   if not change.decide then
@@ -112,10 +112,10 @@ local function resolve(change, state, key, own, instant)
   local is_renewal, headers = text and change.keeps_headers, nil
   if is_renewal then
     local code
-    text, headers, code = with_headers(state, key, own, text, offset, p)
+    text, headers, code = with_headers(tbl, key, own, text, offset, p)
     if not text then return text == false and "again" or nil, headers, code end
   end
-  local value, new_deadline = change.decide(text, deadline, state.log.now(state.store))
+  local value, new_deadline = change.decide(text, deadline, tbl.log.now(tbl.store))
   if value == nil then return false end
   headers = is_renewal and value and renewed(own, headers, value)
   if headers then options = check.copy_with(options or {}, "headers", headers) end
@@ -125,22 +125,22 @@ end
 --- Returns true, the bytes and options to append, and the offset, partition and deadline of the
 --- live entry that they depend on; false if there is nothing to write; or nil, message, code.
 ---@param change sediment.table.rules.change
----@param state table
+---@param tbl table
 ---@param key string
 ---@param own? sediment.table.own the writer's buffered write of the key
 ---@param instant? sediment.table.instant
 ---@return boolean?, any, any, integer?, integer?, integer?
-function changes.resolve(change, state, key, own, instant)
+function changes.resolve(change, tbl, key, own, instant)
   for _ = 1, changes.TRIES do
-    local result, text, options, offset, p, deadline = resolve(change, state, key, own, instant)
+    local result, text, options, offset, p, deadline = resolve(change, tbl, key, own, instant)
     if result ~= "again" then
-      state.unchecked = state.unchecked - 1
-      if result and text and state.unchecked < 0 then
-        retention.check_write(state, options --[[@as table?]])
+      tbl.unchecked = tbl.unchecked - 1
+      if result and text and tbl.unchecked < 0 then
+        retention.check_write(tbl, options --[[@as table?]])
       end
       return result --[[@as boolean?]], text, options, offset, p, deadline
     end
-    local updated, message, code = state.read_on(state)
+    local updated, message, code = tbl.read_on(tbl)
     if not updated then return nil, message, code end
   end
   return changes.starved(change, key)

@@ -18,21 +18,21 @@ local FIXED = {} -- the metatable of headers that `fix` has ended with a deadlin
 ---@type sediment.table.instant
 deadlines.IGNORED = { now = -math.huge, deadline = -math.huge }
 
----@param state table
+---@param tbl table
 ---@param instant? sediment.table.instant the default is the present
 ---@return number
-function deadlines.now(state, instant)
-  if state.time or not instant then return state.time or state.log.now(state.store) end
-  instant.now = instant.now or state.log.now(state.store)
+function deadlines.now(tbl, instant)
+  if tbl.time or not instant then return tbl.time or tbl.log.now(tbl.store) end
+  instant.now = instant.now or tbl.log.now(tbl.store)
   return instant.now --[[@as number]]
 end
 
----@param state table
+---@param tbl table
 ---@param deadline integer
 ---@param instant? sediment.table.instant
 ---@return boolean
-function deadlines.has_passed(state, deadline, instant)
-  if deadline <= deadlines.now(state, instant) then return true end
+function deadlines.has_passed(tbl, deadline, instant)
+  if deadline <= deadlines.now(tbl, instant) then return true end
   if instant and deadline < instant.deadline then instant.deadline = deadline end
   return false
 end

@@ -4,44 +4,44 @@ local deadlines = require "sediment.table.rules.deadlines"
 
 local expiry = {}
 
----@param state table
+---@param tbl table
 ---@param deadline integer|false|nil
 ---@return boolean
-function expiry.has_passed(state, deadline)
-  return deadline and deadlines.has_passed(state, deadline) or false
+function expiry.has_passed(tbl, deadline)
+  return deadline and deadlines.has_passed(tbl, deadline) or false
 end
 
 --- Whether a value had expired when a record replaced it. The record's timestamp decides, so that
 --- a late reader does not take a renewal for an expiry. A record that keeps the deadline continues
 --- the same value, whose expiry is still to be reported.
----@param state table
+---@param tbl table
 ---@param deadline integer|false|nil of the value
 ---@param timestamp integer? of the record
 ---@param new_deadline integer? of the record
 ---@return boolean
-function expiry.precedes(state, deadline, timestamp, new_deadline)
+function expiry.precedes(tbl, deadline, timestamp, new_deadline)
   if not (deadline and timestamp) or deadline == new_deadline then return false end
-  return deadline <= timestamp and expiry.has_passed(state, deadline)
+  return deadline <= timestamp and expiry.has_passed(tbl, deadline)
 end
 
 --- Whether a write's own timestamp would hide an expiry from `precedes`. The writer then appends
 --- the tombstone first.
----@param state table
+---@param tbl table
 ---@param deadline? integer
 ---@param timestamp any
 ---@return boolean
-function expiry.is_hidden(state, deadline, timestamp)
-  return expiry.has_passed(state, deadline) and (tonumber(timestamp) or math.huge) < deadline
+function expiry.is_hidden(tbl, deadline, timestamp)
+  return expiry.has_passed(tbl, deadline) and (tonumber(timestamp) or math.huge) < deadline
 end
 
 --- The deadline of the key's stored value, if that is the case.
----@param state table
+---@param tbl table
 ---@param key string
 ---@param timestamp any
 ---@return integer?
-function expiry.hidden_by(state, key, timestamp)
-  local _, deadline = state.holds(state, key)
-  return expiry.is_hidden(state, deadline, timestamp) and deadline or nil
+function expiry.hidden_by(tbl, key, timestamp)
+  local _, deadline = tbl.holds(tbl, key)
+  return expiry.is_hidden(tbl, deadline, timestamp) and deadline or nil
 end
 
 return expiry

@@ -13,17 +13,17 @@ local versions = require "sediment.table.rules.versions"
 
 local placement = {}
 
-local function rivals_of(state, key, text, timestamp, p)
-  local now = state.log.now(state.store)
+local function rivals_of(tbl, key, text, timestamp, p)
+  local now = tbl.log.now(tbl.store)
   timestamp = check.whole(timestamp) and math.min(timestamp, now) or now
   local ours = { partition = p, offset = 0, timestamp = timestamp, value = text ~= nil }
-  local list, rivals = state.versions_of(state, key), {}
+  local list, rivals = tbl.versions_of(tbl, key), {}
   for _, version in ipairs(list) do
     local is_rival = version.value
     if text ~= nil then is_rival = versions.beats(version, ours) end
     if is_rival and version.partition ~= p then rivals[#rivals + 1] = version.partition end
   end
-  local home = text ~= nil and state.forgotten_in(state, key, p, timestamp)
+  local home = text ~= nil and tbl.forgotten_in(tbl, key, p, timestamp)
   if home and not versions.find(list, home) then rivals[#rivals + 1] = home end
   return rivals[1] and rivals
 end
@@ -32,7 +32,7 @@ end
 ---
 --- A plain put checks afterwards that its record has won. It leaves a key that the table lacks to
 --- the topic, and gets only the rivals that the table knows.
----@param state table
+---@param tbl table
 ---@param key string
 ---@param text any nil for a deletion
 ---@param options? table
@@ -40,17 +40,17 @@ end
 ---@return integer? partition
 ---@return integer[]? rivals
 ---@return boolean is_held whether the table has a version of the key
-function placement.of(state, key, text, options, must_win)
-  local holder, is_extended = state.locate(state, key)
+function placement.of(tbl, key, text, options, must_win)
+  local holder, is_extended = tbl.locate(tbl, key)
   local given = options and check.position(options.partition)
   local timestamp = options and options.timestamp
   local p = given or holder or nil
   if must_win and not p then
-    p = partitioner.partition(state.log.partitioner(state.topic), key, state.partitions)
+    p = partitioner.partition(tbl.log.partitioner(tbl.topic), key, tbl.partitions)
   end
   local may_lose = is_extended or must_win and (given or timestamp or holder == false
-    or text ~= nil and state.partitions > 1 and state.forgotten_in(state, key, p, -1))
-  local rivals = p and may_lose and rivals_of(state, key, text, timestamp, p) or nil
+    or text ~= nil and tbl.partitions > 1 and tbl.forgotten_in(tbl, key, p, -1))
+  local rivals = p and may_lose and rivals_of(tbl, key, text, timestamp, p) or nil
   return p, rivals, holder and true or false
 end
 

@@ -61,86 +61,86 @@ function retention.require_none(store, name, topic)
 end
 
 ---@return sediment.table.rules.retention
-local function current(state)
-  local known = state.retention or { age_ms = math.huge, longest_ms = 0, checks = 0 }
-  local config, version = state.log.changed_config(state.topic, known.version)
+local function current(tbl)
+  local known = tbl.retention or { age_ms = math.huge, longest_ms = 0, checks = 0 }
+  local config, version = tbl.log.changed_config(tbl.topic, known.version)
   if config then
     known.age_ms = limit(config, "retention.ms") or math.huge
     known.bytes, known.version = limit(config, "retention.bytes"), version
     known.script = config["policy.script"] ~= "" and config["policy.script"] or nil
   end
-  state.retention = known
+  tbl.retention = known
   return known
 end
 
 -- A store logs it once for each topic, but not to stderr, which is the program's own.
-local function warning_of(state)
-  local known = state.retention and current(state)
+local function warning_of(tbl)
+  local known = tbl.retention and current(tbl)
   local why = known and reason(known.age_ms, known.bytes, known.longest_ms)
-  if not (why or known and script_can_delete(state.store, known.script)) then return nil end
-  local warning = WARNING:format(state.name)
+  if not (why or known and script_can_delete(tbl.store, known.script)) then return nil end
+  local warning = WARNING:format(tbl.name)
     .. (why and why .. REMEDY or SCRIPT:format(known.script))
-  if state.scheduler.host.log then
-    warnings.log_once(state, "retention " .. state.name, "sediment: " .. warning)
+  if tbl.scheduler.host.log then
+    warnings.log_once(tbl, "retention " .. tbl.name, "sediment: " .. warning)
   end
   return warning
 end
 
 --- Adds `warning` to the result of table:stats. Without a log, older programs see only `note`.
----@param state table
+---@param tbl table
 ---@param stats table
 ---@return table stats
-function retention.add_stats(state, stats)
-  stats.warning = warning_of(state)
-  if state.map and not state.scheduler.host.log then stats.note = stats.note or stats.warning end
+function retention.add_stats(tbl, stats)
+  stats.warning = warning_of(tbl)
+  if tbl.map and not tbl.scheduler.host.log then stats.note = stats.note or stats.warning end
   return stats
 end
 
 -- The append rejects malformed options later.
-local function life_of(state, options)
+local function life_of(tbl, options)
   local is_plain = not (options.timestamp or options.headers)
   if is_plain then return core.ttl_ms(options.ttl) or math.huge end
-  local now = deadlines.now(state)
+  local now = deadlines.now(tbl)
   local ok, deadline = pcall(deadlines.of, options, now)
   local timestamp = tonumber(check.position(options.timestamp) or now) or now
   return ok and (deadline or math.huge) - (timestamp >= 0 and timestamp or now) or 0
 end
 
---- Call for a write of a value, once `state.unchecked` has fallen below zero.
----@param state table
+--- Call for a write of a value, once `tbl.unchecked` has fallen below zero.
+---@param tbl table
 ---@param options? table of the append
-function retention.check_write(state, options)
-  local known = current(state)
-  known.longest_ms = math.max(known.longest_ms, options and life_of(state, options) or math.huge)
+function retention.check_write(tbl, options)
+  local known = current(tbl)
+  known.longest_ms = math.max(known.longest_ms, options and life_of(tbl, options) or math.huge)
   known.checks = known.checks + 1
   local is_settled = known.age_ms == math.huge and not known.bytes
-    or reason(known.age_ms, known.bytes, known.longest_ms) and warning_of(state)
+    or reason(known.age_ms, known.bytes, known.longest_ms) and warning_of(tbl)
   -- Judging a script means loading it, so only `stats` notices a later replacement.
   if known.script and known.script ~= known.judged then
     known.judged = known.script
-    warning_of(state)
+    warning_of(tbl)
   end
-  state.unchecked = is_settled and math.min(SKIPS_MAX, math.floor(known.checks / 16)) or 0
+  tbl.unchecked = is_settled and math.min(SKIPS_MAX, math.floor(known.checks / 16)) or 0
 end
 
 --- The same after a write that has chosen the deadline itself.
----@param state table
+---@param tbl table
 ---@param key string
-function retention.check_key(state, key)
-  if state.closed or state.life.closed then return end
-  local ok, is_held, deadline = pcall(state.holds, state, key)
+function retention.check_key(tbl, key)
+  if tbl.closed or tbl.life.closed then return end
+  local ok, is_held, deadline = pcall(tbl.holds, tbl, key)
   if not (ok and is_held) then return end
-  retention.check_write(state, deadline and { ttl = math.max(1, deadline - deadlines.now(state)) })
+  retention.check_write(tbl, deadline and { ttl = math.max(1, deadline - deadlines.now(tbl)) })
 end
 
 --- The result of table:ttl for a key that has a value.
----@param state table
+---@param tbl table
 ---@param deadline? integer
 ---@param timestamp? integer of its record
 ---@return number?
-function retention.time_left(state, deadline, timestamp)
+function retention.time_left(tbl, deadline, timestamp)
   if not deadline then return math.huge end
-  local now, age_ms = deadlines.now(state), current(state).age_ms
+  local now, age_ms = deadlines.now(tbl), current(tbl).age_ms
   if deadline <= now then return nil end
   local kept_until = (timestamp and timestamp >= 0 and timestamp or now) + age_ms
   return math.max(0, math.min(deadline, kept_until) - now)

@@ -59,8 +59,8 @@ function offsets.invalidate(self, old_end)
 end
 
 -- Whether the record at an offset is the key's; nil if the log does not have it.
-local function has_key(state, key, p, offset)
-  local reader = state.log.reader(state.topic, p, offset, false)
+local function has_key(tbl, key, p, offset)
+  local reader = tbl.log.reader(tbl.topic, p, offset, false)
   if not reader then return nil end
   local found, its_key = reader:next()
   reader:close()
@@ -68,16 +68,16 @@ local function has_key(state, key, p, offset)
 end
 
 -- Whether the key has had the offset in a partition other than `p`; nil if the log cannot tell.
-local function is_repeated(state, key, offset, p)
-  if state.partitions == 1 then return false end
+local function is_repeated(tbl, key, offset, p)
+  if tbl.partitions == 1 then return false end
   -- A table forgets tombstones in the key's default partition, so `versions_of` omits that one.
-  local home = state.forgotten_in(state, key, p, -1)
-  local home_has_passed = home and (state.positions[home] or math.huge) > offset
-  if home_has_passed and has_key(state, key, home, offset) then return true end
+  local home = tbl.forgotten_in(tbl, key, p, -1)
+  local home_has_passed = home and (tbl.positions[home] or math.huge) > offset
+  if home_has_passed and has_key(tbl, key, home, offset) then return true end
   local is_certain = true
-  for _, other in ipairs(state.versions_of(state, key)) do
+  for _, other in ipairs(tbl.versions_of(tbl, key)) do
     if other.partition ~= p and other.offset >= offset then
-      local found = has_key(state, key, other.partition, offset)
+      local found = has_key(tbl, key, other.partition, offset)
       if found then return true end
       is_certain = is_certain and found ~= nil
     end
@@ -86,17 +86,17 @@ local function is_repeated(state, key, offset, p)
 end
 
 --- Whether the caller may mean another record than the one at `offset` in partition `p`.
----@param state table
+---@param tbl table
 ---@param key string
 ---@param offset integer
 ---@param p integer
 ---@param names_partition boolean whether the caller has named `p`
 ---@return boolean
-function offsets.is_ambiguous(state, key, offset, p, names_partition)
-  local known = state.returned.young[key] or state.returned.old[key]
+function offsets.is_ambiguous(tbl, key, offset, p, names_partition)
+  local known = tbl.returned.young[key] or tbl.returned.old[key]
   if not known or known[1] ~= offset then
-    if offset < state.returned.old_end then return true end
-    return not names_partition and is_repeated(state, key, offset, p) ~= false
+    if offset < tbl.returned.old_end then return true end
+    return not names_partition and is_repeated(tbl, key, offset, p) ~= false
   end
   if names_partition and known[2] ~= RECREATED then return false end
   if known[2] ~= p then
@@ -104,7 +104,7 @@ function offsets.is_ambiguous(state, key, offset, p, names_partition)
     return true
   end
   -- A retry reads the entry first, so only that has to overrule the log.
-  return known[3] == true and is_repeated(state, key, offset, p) == true
+  return known[3] == true and is_repeated(tbl, key, offset, p) == true
 end
 
 return offsets

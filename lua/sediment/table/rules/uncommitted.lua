@@ -10,7 +10,7 @@ local range = require "sediment.table.shared.range"
 local less = SortedKeys.less
 
 ---@class sediment.table.rules.uncommitted
----@field state table
+---@field tbl table
 ---@field count integer of noted keys
 ---@field ranks table<string, integer> the order of their first notes
 ---@field is_absent table<string, boolean>
@@ -26,10 +26,10 @@ Uncommitted.__index = Uncommitted
 ---@field is_pinned? boolean it may have keys that the table has lost since `refresh`
 ---@field advance? fun(key: string?) all keys up to this one, or to the end, have been read
 
----@param state table
+---@param tbl table
 ---@return sediment.table.rules.uncommitted
-function Uncommitted.new(state)
-  local self = setmetatable({ state = state }, Uncommitted)
+function Uncommitted.new(tbl)
+  local self = setmetatable({ tbl = tbl }, Uncommitted)
   self:clear()
   return self
 end
@@ -69,7 +69,7 @@ local function next_stored(self, walk)
     passed, last = passed or {}, skips[key] or key
     passed[#passed + 1] = key
     if last ~= key then
-      walk.stored = range.keys(self.state, last, walk.stop, walk.reverse, false)
+      walk.stored = range.keys(self.tbl, last, walk.stop, walk.reverse, false)
     end
     key = walk.stored()
   end
@@ -83,7 +83,7 @@ local function next_key(self, walk, source)
   source.refresh()
   if walk.ranks ~= self.ranks then
     walk.ranks, walk.newest, walk.ahead = self.ranks, walk.ranks and 0 or self.count, nil
-    walk.stored = range.keys(self.state, walk.start, walk.stop, reverse, walk.inclusive)
+    walk.stored = range.keys(self.tbl, walk.start, walk.stop, reverse, walk.inclusive)
   end
   if walk.ahead == nil then walk.ahead = next_stored(self, walk) end
   if source.is_pinned then source.refresh() end

@@ -17,37 +17,37 @@ local out = ffi and ffi.new "struct { double offset, sum; int partition, partiti
 local NO_INIT = 0 / 0
 local USE_BINDING = 2 -- csrc/lua/table/direct.c
 
----@param state table
+---@param tbl table
 ---@param key string
 ---@param value string
 ---@param ttl_ms? integer
 ---@return integer|false|nil offset, any partition, any partitions, integer? status
-function direct.put(state, key, value, ttl_ms)
-  local map = state.map
-  if state.source ~= map or state.partitions ~= 1 or not state.writable then return false end
+function direct.put(tbl, key, value, ttl_ms)
+  local map = tbl.map
+  if tbl.source ~= map or tbl.partitions ~= 1 or not tbl.writable then return false end
   if append_queue[1] then return false end
   local rc = put and put(map, key, #key, value, #value, ttl_ms or 0, out) or USE_BINDING
   if rc == 1 then return out.offset, out.partition, out.partitions, out.status end
   if rc < 0 then return failure(rc) end
   if rc ~= USE_BINDING then return false end
-  return table_put(state.topic, key, value, ttl_ms, map)
+  return table_put(tbl.topic, key, value, ttl_ms, map)
 end
 
----@param state table
+---@param tbl table
 ---@param key string
 ---@param step number
 ---@param init? number
 ---@param ttl_ms? integer
 ---@return integer|false|nil offset, any partition, any partitions, integer? status, integer? sum
-function direct.incr(state, key, step, init, ttl_ms)
-  if state.source ~= state.map or not state.writable then return false end
-  if state.decode or append_queue[1] then return false end
-  local rc = incr and incr(state.map, key, #key, step, init or NO_INIT, ttl_ms or 0, out)
+function direct.incr(tbl, key, step, init, ttl_ms)
+  if tbl.source ~= tbl.map or not tbl.writable then return false end
+  if tbl.decode or append_queue[1] then return false end
+  local rc = incr and incr(tbl.map, key, #key, step, init or NO_INIT, ttl_ms or 0, out)
     or USE_BINDING
   if rc == 1 then return out.offset, out.partition, out.partitions, out.status, out.sum end
   if rc < 0 then return failure(rc) end
   if rc ~= USE_BINDING then return false end
-  return table_incr(state.topic, key, step, init, ttl_ms, state.map)
+  return table_incr(tbl.topic, key, step, init, ttl_ms, tbl.map)
 end
 
 return direct

@@ -16,7 +16,7 @@ local on_change = require "sediment.table.shared.changes.on_change"
 local overflow = require "sediment.table.shared.overlay.overflow"
 local peers = require "sediment.table.shared.peers"
 local retention = require "sediment.table.rules.retention"
-local scheduling = require "sediment.table.update.background"
+local background = require "sediment.table.update.background"
 local steps = require "sediment.table.shared.steps"
 local update_readonly = require "sediment.table.shared.overlay.follower"
 local watcher = require "sediment.table.watcher"
@@ -59,7 +59,7 @@ local function apply_log(self, finish)
     read_from_file(self)
   elseif code == "disk_full" or code == "locked" then
     local fits = backend.unless_closed(self, overflow.fits)
-    if code == "locked" and not (fits or self.must_block) and scheduling.defer(self) then
+    if code == "locked" and not (fits or self.must_block) and background.defer(self) then
       return nil, message, "busy"
     elseif fits or code == "locked" then
       self.note, self.note_code = message, code
@@ -269,7 +269,7 @@ function Table:stats()
     stats.note = "the table is in private memory until a writer builds the shared file"
   end
   if self.offline then self.offline:add_stats(self, stats) end
-  return retention.add_stats(self, scheduling.add_stats(self, stats))
+  return retention.add_stats(self, background.add_stats(self, stats))
 end
 
 function Table:close()
@@ -332,7 +332,7 @@ local function apply_own(self, key, value, offset, p, partitions, status, timest
   elseif status ~= steps.DONE and status ~= steps.REWRITING then
     return false
   end
-  if status == steps.REWRITING and scheduling.defer(self) then steps.yield(self, status, 0) end
+  if status == steps.REWRITING and background.defer(self) then steps.yield(self, status, 0) end
   if self.feed then on_change.report(self) end
   return true
 end
@@ -366,7 +366,7 @@ end
 --- Adds its fields to those that all tables have, and reads the topic.
 ---@param self table becomes a sediment.table.shared_fields
 ---@param options table
----@return table? state
+---@return table? tbl
 ---@return string? message
 ---@return string? code
 function open(self, options)
@@ -374,10 +374,10 @@ function open(self, options)
   if map == nil then map, message, code = self.log.map_open(self.topic) end
   if map == nil then return nil, message, code end
   self.map, self.writable = map, map and map:is_writable()
-  self.peers = options.is_fresh and map and peers.join(map, options.keeper) or false
+  self.peers = options.is_fresh and map and peers.join(map, options.offline_state) or false
   self.ordered = options.ordered or false
   if self.ordered and self.writable then map:require_order() end
-  self.offline, self.until_ms = options.keeper or false, options.until_ms or false
+  self.offline, self.until_ms = options.offline_state or false, options.until_ms or false
   self.deferred, self.is_lagging, self.must_block = false, false, false -- steps.lua
   self.cached_decode, self.evict = false, false
   if self.decode then self.cached_decode, self.evict = cache(self.decode, options.cache_bytes) end
@@ -398,7 +398,7 @@ function open(self, options)
   if code == "resync" then changes = 0 end -- The callback has had every live key since.
   local is_converting = changes and self.ordered and self.writable and not map:is_ordered()
   if is_converting then catch_up(self, true) end
-  if changes or (code == "busy" and scheduling.defer(self)) then return self end
+  if changes or (code == "busy" and background.defer(self)) then return self end
   self:close()
   return nil, message, code
 end

@@ -10,10 +10,10 @@ local range = require "sediment.table.shared.range"
 local REPAIRS = 10
 
 -- The keys that an overlay has in private memory, from that place in the order on.
-local function private_keys(self, from, prefix, skipped)
+local function private_keys(tbl, from, prefix, skipped)
   local keys = {}
-  for key in pairs(self.source ~= self.map and self.source.records or {}) do
-    local is_ahead = from == 0 or self.map:order(key) >= from
+  for key in pairs(tbl.source ~= tbl.map and tbl.source.records or {}) do
+    local is_ahead = from == 0 or tbl.map:order(key) >= from
     local is_wanted = not skipped[key] and key:sub(1, #prefix) == prefix
     if is_ahead and is_wanted then keys[#keys + 1] = key end
   end
@@ -23,43 +23,43 @@ end
 ---@return string[] keys
 ---@return integer count
 ---@return integer? from where to continue
-local function next_keys(self, from, prefix, skipped, keys)
+local function next_keys(tbl, from, prefix, skipped, keys)
   for _ = 1, REPAIRS do
-    local source = self.source
-    if source and source ~= self.map and not source.base then
-      keys = private_keys(self, from, prefix, skipped)
+    local source = tbl.source
+    if source and source ~= tbl.map and not source.base then
+      keys = private_keys(tbl, from, prefix, skipped)
       return keys, #keys, nil
     end
     local following, count = false, 0
-    if source then following, count = self.map:keys(from, prefix, keys) end
+    if source then following, count = tbl.map:keys(from, prefix, keys) end
     if following ~= false then return keys, count, following end
-    errors.must(self.catch_up(self))
+    errors.must(tbl.catch_up(tbl))
   end
-  errors.fail("corrupt", "the table " .. self.name .. " is corrupt after each rebuild")
+  errors.fail("corrupt", "the table " .. tbl.name .. " is corrupt after each rebuild")
   return keys, 0, nil
 end
 
----@param self table
+---@param tbl table
 ---@param prefix string
----@param get fun(self: table, key: string): any
+---@param get fun(tbl: table, key: string): any
 ---@return fun(): string?, any
-return function(self, prefix, get)
-  if not self.source then errors.must(self.catch_up(self)) end
-  if range.is_indexed(self) then return ordered.iterator(self, { prefix = prefix }) end
-  local keys, visited = private_keys(self, 0, prefix, {}), {}
+return function(tbl, prefix, get)
+  if not tbl.source then errors.must(tbl.catch_up(tbl)) end
+  if range.is_indexed(tbl) then return ordered.iterator(tbl, { prefix = prefix }) end
+  local keys, visited = private_keys(tbl, 0, prefix, {}), {}
   local i, count, is_private = 0, #keys, true
   ---@type integer?
-  local from = (self.source == self.map or self.source.base) and 0 or nil
+  local from = (tbl.source == tbl.map or tbl.source.base) and 0 or nil
   return function()
-    while not self.closed and (i < count or from) do
+    while not tbl.closed and (i < count or from) do
       i = i + 1
       local key = keys[i]
       if i > count then
         i, is_private = 0, false
-        keys, count, from = next_keys(self, from, prefix, visited, keys)
+        keys, count, from = next_keys(tbl, from, prefix, visited, keys)
       elseif not visited[key] then
         if is_private then visited[key] = true end
-        local value = get(self, key)
+        local value = get(tbl, key)
         if value ~= nil then return key, value end
       end
     end

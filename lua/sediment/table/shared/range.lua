@@ -30,9 +30,9 @@ local function has(flags, flag) return flags % (2 * flag) >= flag end
 -- offset and partition. They return nil at the end. They return false if the table must be updated
 -- first, and then whether that is because the file has no tree.
 
-local function next_plain(self, ...)
-  local key, value, offset, p, deadline = self.map:next(...)
-  if deadline and deadlines.has_passed(self, deadline) then return key, nil end
+local function next_plain(tbl, ...)
+  local key, value, offset, p, deadline = tbl.map:next(...)
+  if deadline and deadlines.has_passed(tbl, deadline) then return key, nil end
   return key, value, offset, p
 end
 
@@ -46,10 +46,10 @@ local function new_next_compiled(ffi)
   }]]
   local spare -- It is taken while in use, because a finalizer may read a table too.
 
-  return function(self, cursor, start, stop, flags, wanted)
+  return function(tbl, cursor, start, stop, flags, wanted)
     local found = spare or Found()
     spare = false
-    local rc = copy_next(self.map, cursor or nil, start or nil, start and #start or 0,
+    local rc = copy_next(tbl.map, cursor or nil, start or nil, start and #start or 0,
       stop or nil, stop and #stop or 0, flags, wanted, found)
     local key, value
     if rc == 1 then
@@ -57,7 +57,7 @@ local function new_next_compiled(ffi)
       if found.value_size >= 0 then value = ffi.string(found.value, found.value_size) end
     end
     spare = found
-    if rc < 0 then return next_plain(self, cursor, start, stop, flags, wanted) end
+    if rc < 0 then return next_plain(tbl, cursor, start, stop, flags, wanted) end
     return key, value, found.offset, found.partition
   end
 end
@@ -65,11 +65,11 @@ end
 local next_in_file = compiled.ffi and new_next_compiled(compiled.ffi) or next_plain
 
 -- It returns no value.
-local function next_in_overlay(self, walk, wanted)
-  local overlay, flags = self.source, walk.flags
+local function next_in_overlay(tbl, walk, wanted)
+  local overlay, flags = tbl.source, walk.flags
   local reverse = has(flags, REVERSE)
   if walk.ahead == nil and overlay.base then
-    local key, lacks_tree = next_in_file(self, walk.cursor, walk.start, walk.stop, flags, wanted)
+    local key, lacks_tree = next_in_file(tbl, walk.cursor, walk.start, walk.stop, flags, wanted)
     if key == false then return false, lacks_tree end
     walk.ahead = key or false
   end
@@ -80,133 +80,133 @@ local function next_in_overlay(self, walk, wanted)
   return ahead
 end
 
-local function new_cursor(self) return self.map and self.map:cursor() end
+local function new_cursor(tbl) return tbl.map and tbl.map:cursor() end
 
-local function restart(self, walk)
-  local source = self.source
-  walk.source, walk.removals = source, source and source ~= self.map and source.removals
-  walk.cursor, walk.ahead = walk.left > 1 and new_cursor(self), nil
+local function restart(tbl, walk)
+  local source = tbl.source
+  walk.source, walk.removals = source, source and source ~= tbl.map and source.removals
+  walk.cursor, walk.ahead = walk.left > 1 and new_cursor(tbl), nil
 end
 
 -- A key that has left an overlay may have entered the file after the cursor was filled.
-local function candidate(self, walk)
-  local source, wanted = self.source, math.min(walk.left, UNLIMITED)
+local function candidate(tbl, walk)
+  local source, wanted = tbl.source, math.min(walk.left, UNLIMITED)
   if not source then return false end
   if walk.source ~= source or (walk.removals and walk.removals ~= source.removals) then
-    restart(self, walk)
+    restart(tbl, walk)
   end
-  if source ~= self.map then return next_in_overlay(self, walk, wanted) end
+  if source ~= tbl.map then return next_in_overlay(tbl, walk, wanted) end
   local key, value, offset, p =
-    next_in_file(self, walk.cursor, walk.start, walk.stop, walk.flags, wanted)
+    next_in_file(tbl, walk.cursor, walk.start, walk.stop, walk.flags, wanted)
   return key, value, offset, p
 end
 
-local function check_open(self)
-  if self.closed then error("use after close: the table is closed", 4) end
-  if self.life.closed then error("use after close: the store is closed", 4) end
+local function check_open(tbl)
+  if tbl.closed then error("use after close: the table is closed", 4) end
+  if tbl.life.closed then error("use after close: the store is closed", 4) end
 end
 
 -- If the file cannot get its tree now, as on a full disk, the walk does without.
-local function repair(self, walk, lacks_tree)
+local function repair(tbl, walk, lacks_tree)
   for _ = 1, REPAIRS do
-    local done, message, code = self.catch_up(self, lacks_tree)
+    local done, message, code = tbl.catch_up(tbl, lacks_tree)
     if not lacks_tree then errors.must(done, message, code) end
     if lacks_tree and not has(walk.flags, SCAN) then walk.flags = walk.flags + SCAN end
-    check_open(self)
-    local key, value, offset, p = candidate(self, walk)
+    check_open(tbl)
+    local key, value, offset, p = candidate(tbl, walk)
     if key ~= false then return key, value, offset, p end
     lacks_tree = value
   end
-  errors.fail("corrupt", "the table " .. self.name .. " is corrupt after each rebuild")
+  errors.fail("corrupt", "the table " .. tbl.name .. " is corrupt after each rebuild")
 end
 
 -- The usual path has no loop and no tail call, either of which can abort LuaJIT's traces.
-local function step(self, walk, is_key_only)
+local function step(tbl, walk, is_key_only)
   if walk.left == 0 then return nil end
-  check_open(self)
-  local key, value, offset, p = candidate(self, walk)
-  if key == false then key, value, offset, p = repair(self, walk, value) end
+  check_open(tbl)
+  local key, value, offset, p = candidate(tbl, walk)
+  if key == false then key, value, offset, p = repair(tbl, walk, value) end
   if not key then
     walk.left = 0
     return nil
   end
   walk.start, walk.flags = key, walk.flags - walk.flags % 2 -- No longer INCLUSIVE.
   if is_key_only then return key end
-  if walk.source ~= self.map then
-    value = self.find(self, key, true)
-  elseif value and self.decode then
-    value = self.decode(value, key, p, offset)
+  if walk.source ~= tbl.map then
+    value = tbl.find(tbl, key, true)
+  elseif value and tbl.decode then
+    value = tbl.decode(value, key, p, offset)
   end
   if value == nil then
-    walk.cursor = walk.cursor or new_cursor(self)
-    return step(self, walk)
+    walk.cursor = walk.cursor or new_cursor(tbl)
+    return step(tbl, walk)
   end
   walk.left = walk.left - 1
   return key, value
 end
 
 ---@return sediment.table.walk
-local function new_walk(self, start, stop, flags, limit)
+local function new_walk(tbl, start, stop, flags, limit)
   local walk = {
     start = start, stop = stop, flags = flags, left = limit, cursor = false, source = false,
     removals = false, ahead = false,
   }
-  restart(self, walk)
+  restart(tbl, walk)
   return walk
 end
 
----@param self table
+---@param tbl table
 ---@param start string|false
 ---@param stop string|false
 ---@param reverse boolean?
 ---@param inclusive boolean whether `start` itself may be returned
 ---@param limit number
 ---@return fun(): string?, any
-function range.iterator(self, start, stop, reverse, inclusive, limit)
-  local walk = new_walk(self, start, stop, flags_of(reverse, inclusive), limit)
+function range.iterator(tbl, start, stop, reverse, inclusive, limit)
+  local walk = new_walk(tbl, start, stop, flags_of(reverse, inclusive), limit)
   return function()
-    local key, value = step(self, walk)
+    local key, value = step(tbl, walk)
     return key, value
   end
 end
 
 --- The same for keys alone, which include expired ones and may include deleted ones.
----@param self table
+---@param tbl table
 ---@param start string|false
 ---@param stop string|false
 ---@param reverse boolean
 ---@param inclusive boolean
 ---@return fun(): string?
-function range.keys(self, start, stop, reverse, inclusive)
-  local walk = new_walk(self, start, stop, flags_of(reverse, inclusive), math.huge)
-  return function() return (step(self, walk, true)) end
+function range.keys(tbl, start, stop, reverse, inclusive)
+  local walk = new_walk(tbl, start, stop, flags_of(reverse, inclusive), math.huge)
+  return function() return (step(tbl, walk, true)) end
 end
 
 --- Returns the first key from `start` on. The usual case allocates only its results.
----@param self table
+---@param tbl table
 ---@param start string
 ---@param reverse boolean
 ---@return string? key
 ---@return any value
-function range.nearest(self, start, reverse)
+function range.nearest(tbl, start, reverse)
   local direction = reverse and REVERSE or 0
-  if self.source and self.source == self.map then
-    local key, value, offset, p = next_in_file(self, false, start, false, direction + INCLUSIVE, 1)
+  if tbl.source and tbl.source == tbl.map then
+    local key, value, offset, p = next_in_file(tbl, false, start, false, direction + INCLUSIVE, 1)
     if key == nil then return nil end
-    if key and value and self.decode then value = self.decode(value, key, p, offset) end
+    if key and value and tbl.decode then value = tbl.decode(value, key, p, offset) end
     if key and value ~= nil then return key, value end
-    if key then return step(self, new_walk(self, key, false, direction, 1)) end
+    if key then return step(tbl, new_walk(tbl, key, false, direction, 1)) end
   end
-  return step(self, new_walk(self, start, false, direction + INCLUSIVE, 1))
+  return step(tbl, new_walk(tbl, start, false, direction + INCLUSIVE, 1))
 end
 
 --- Whether reading in order is cheaper than scanning.
----@param self table
+---@param tbl table
 ---@return boolean
-function range.is_indexed(self)
-  local source = self.source
-  if not (self.ordered and source) then return false end
-  return (source ~= self.map and not source.base) or self.map:is_ordered()
+function range.is_indexed(tbl)
+  local source = tbl.source
+  if not (tbl.ordered and source) then return false end
+  return (source ~= tbl.map and not source.base) or tbl.map:is_ordered()
 end
 
 return range

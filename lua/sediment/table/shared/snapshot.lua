@@ -6,13 +6,13 @@ local Snapshot = {}
 Snapshot.__index = Snapshot
 
 --- Returns nil if the table is not in a shared file, or if the topic may never have had that state.
----@param state table
+---@param tbl table
 ---@return table?
-function Snapshot.of(state)
-  if not state.map or state.source ~= state.map then return nil end
-  local cursor = state.ordered and state.new_cursor(state, "") -- for ranges
-  local pin, _, _, _, _, _, _, is_blurred = state.map:pin()
-  local self = setmetatable({ state = state, pin = pin, cursor = cursor }, Snapshot)
+function Snapshot.of(tbl)
+  if not tbl.map or tbl.source ~= tbl.map then return nil end
+  local cursor = tbl.ordered and tbl.new_cursor(tbl, "") -- for ranges
+  local pin, _, _, _, _, _, _, is_blurred = tbl.map:pin()
+  local self = setmetatable({ tbl = tbl, pin = pin, cursor = cursor }, Snapshot)
   if pin and not is_blurred then return self end
   self:close()
   return nil
@@ -23,13 +23,13 @@ end
 ---@param instant sediment.table.instant
 ---@return boolean, any
 function Snapshot:get(key, instant)
-  local state = self.state
+  local tbl = self.tbl
   local text, offset, _, p, deadline = self.pin:entry(key)
-  if not text or deadline and deadlines.has_passed(state, deadline, instant) then
+  if not text or deadline and deadlines.has_passed(tbl, deadline, instant) then
     return text ~= false
   end
-  if not state.decode then return true, text end
-  return true, (state.decode(text, key, p, offset))
+  if not tbl.decode then return true, text end
+  return true, (tbl.decode(text, key, p, offset))
 end
 
 function Snapshot:close()

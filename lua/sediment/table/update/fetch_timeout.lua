@@ -14,22 +14,22 @@ local MIN_MS, MAX_MS = 4000, 300000 -- librdkafka allows no more.
 ---@field ms? integer nil while the store's own limits suffice
 ---@field thread? thread the background, during a round
 ---@field read_ms? number when that round has opened its first reader
-local Allowance = {}
-Allowance.__index = Allowance
+local FetchTimeout = {}
+FetchTimeout.__index = FetchTimeout
 
 ---@param timeout_ms integer
 ---@param is_wanted fun(): boolean
 ---@return sediment.table.update.fetch_timeout
-function Allowance.new(timeout_ms, is_wanted)
-  return setmetatable({ timeout_ms = timeout_ms, is_wanted = is_wanted }, Allowance)
+function FetchTimeout.new(timeout_ms, is_wanted)
+  return setmetatable({ timeout_ms = timeout_ms, is_wanted = is_wanted }, FetchTimeout)
 end
 
 --- Call before each round of the background.
-function Allowance:begin() self.thread, self.read_ms = coroutine.running(), nil end
+function FetchTimeout:begin() self.thread, self.read_ms = coroutine.running(), nil end
 
 --- Call before opening a reader. Returns itself if that reader gets more time than usual.
 ---@return sediment.table.update.fetch_timeout?
-function Allowance:claim()
+function FetchTimeout:claim()
   if not self.thread or self.thread ~= coroutine.running() then return nil end
   self.read_ms = self.read_ms or core.monotonic_ms()
   return self.ms and self.is_wanted() and self or nil
@@ -37,12 +37,12 @@ end
 
 --- Whether the background is in a round that may outlast the store's timeout.
 ---@return boolean
-function Allowance:is_in_use() return self.ms ~= nil and self.read_ms ~= nil end
+function FetchTimeout:is_in_use() return self.ms ~= nil and self.read_ms ~= nil end
 
 --- Call after each round.
 ---@param is_done boolean
 ---@param code? string
-function Allowance:conclude(is_done, code)
+function FetchTimeout:conclude(is_done, code)
   local read_ms = self.read_ms
   self.thread, self.read_ms = nil, nil
   if not read_ms then return end
@@ -53,4 +53,4 @@ function Allowance:conclude(is_done, code)
   end
 end
 
-return Allowance
+return FetchTimeout

@@ -14,8 +14,8 @@ local GAP_MS, VERIFY_MS = 2000, 3600 * 1000
 ---@field text string all that it has found
 
 ---@class sediment.table.update.idle_poller
----@field state table
----@field is_wanted fun(state: table): boolean
+---@field tbl table
+---@field is_wanted fun(tbl: table): boolean
 ---@field known? sediment.table.survey from before the update that verified the topic
 ---@field since_ms integer wall-clock time of that survey
 ---@field began_ms number this and the rest are by the monotonic clock
@@ -26,11 +26,11 @@ local GAP_MS, VERIFY_MS = 2000, 3600 * 1000
 local Lookout = {}
 Lookout.__index = Lookout
 
----@param state table
----@param is_wanted fun(state: table): boolean
+---@param tbl table
+---@param is_wanted fun(tbl: table): boolean
 ---@return sediment.table.update.idle_poller
-function Lookout.new(state, is_wanted)
-  local self = { state = state, is_wanted = is_wanted, is_resting = false, wakes = 0 }
+function Lookout.new(tbl, is_wanted)
+  local self = { tbl = tbl, is_wanted = is_wanted, is_resting = false, wakes = 0 }
   return setmetatable(self, Lookout)
 end
 
@@ -50,69 +50,69 @@ end
 --- Call before an update of a topic that seems idle.
 ---@return sediment.table.survey?, string?, string?
 function Lookout:prepare()
-  local state = self.state
+  local tbl = self.tbl
   self.since_ms, self.began_ms = core.wall_ms(), core.monotonic_ms()
-  local known, message, code = state.log.survey(state.topic, self.since_ms)
-  self.known, self.surveyed_ms, state.verified_ms = known, self.began_ms, -math.huge
+  local known, message, code = tbl.log.survey(tbl.topic, self.since_ms)
+  self.known, self.surveyed_ms, tbl.verified_ms = known, self.began_ms, -math.huge
   return known, message, code
 end
 
 --- Returns the table to ordinary waits and updates, which verify the topic each second.
 function Lookout:wake()
-  local state = self.state
-  state.verified_ms = math.min(state.verified_ms, core.monotonic_ms())
+  local tbl = self.tbl
+  tbl.verified_ms = math.min(tbl.verified_ms, core.monotonic_ms())
   local was_resting = self.is_resting
   self.known, self.is_resting = nil, false
   if not was_resting then return end
   self.wakes = self.wakes + 1
-  state.scheduler:notify() -- For vigil.lua.
+  tbl.scheduler:notify() -- For vigil.lua.
 end
 
 --- Call after each round.
 ---@param is_unchanged boolean whether it has succeeded without a change
 function Lookout:conclude(is_unchanged)
-  if not (is_unchanged and self.known) or self.state.deferred then return self:wake() end
+  if not (is_unchanged and self.known) or self.tbl.deferred then return self:wake() end
   self.is_resting, self.heard_ms = true, core.monotonic_ms()
 end
 
 local function is_unchanged(self, survey_ms)
-  local state, known, now = self.state, self.known, core.monotonic_ms()
+  local tbl, known, now = self.tbl, self.known, core.monotonic_ms()
   if now - self.surveyed_ms < survey_ms then
-    local ends, message, code = state.log.stable_ends(state.topic, #known.ends)
+    local ends, message, code = tbl.log.stable_ends(tbl.topic, #known.ends)
     return ends and table.concat(ends, " ") == table.concat(known.ends, " "), message, code
   end
   self.surveyed_ms = now
-  local found, message, code = state.log.survey(state.topic, self.since_ms)
+  local found, message, code = tbl.log.survey(tbl.topic, self.since_ms)
   return found and found.text == known.text, message, code
 end
 
 -- A table that does not update for most of delete.retention.ms rebuilds.
-local function update_interval_ms(state, poll_ms)
-  local config = state.log.changed_config(state.topic) or {}
+local function update_interval_ms(tbl, poll_ms)
+  local config = tbl.log.changed_config(tbl.topic) or {}
   local retention_ms = tonumber(config["delete.retention.ms"]) or math.huge
   return math.min(UPDATE_POLLS * poll_ms, retention_ms / 4)
 end
 
 --- Returns the time between two checks of an idle topic, and between two updates.
----@param state table
+---@param tbl table
 ---@param partitions integer
 ---@return integer poll_ms, number rest_ms
-function Lookout.intervals_ms(state, partitions)
-  local poll_ms = idle_polls.interval_ms(state.name, partitions)
-  local rest_ms = update_interval_ms(state, poll_ms)
+function Lookout.intervals_ms(tbl, partitions)
+  local poll_ms = idle_polls.interval_ms(tbl.name, partitions)
+  local rest_ms = update_interval_ms(tbl, poll_ms)
   return math.max(100, math.floor(math.min(poll_ms, rest_ms))), rest_ms
 end
 
 --- Yields until the table should be updated, or is no longer wanted.
 ---@return true?, string?, string?
 function Lookout:rest()
-  local state = self.state
-  local poll_ms, rest_ms = Lookout.intervals_ms(state, #assert(self.known).ends)
+  local tbl = self.tbl
+  local poll_ms, rest_ms = Lookout.intervals_ms(tbl, #assert(self.known).ends)
   local until_ms = core.monotonic_ms() + rest_ms
-  local function is_over(arm) return arm() or not self.is_wanted(state) end
+  local function is_over(arm) return arm() or not self.is_wanted(tbl) end
   repeat
-    state.verified_ms = math.huge
-    if state.scheduler:await(is_over, poll_ms) then return true end
+    tbl.verified_ms = math.huge
+    if tbl.scheduler:await(is_over, poll_ms) then return true end
     local asked_ms = core.monotonic_ms()
     local is_same, message, code = is_unchanged(self, Lookout.survey_interval_ms(poll_ms))
     local now = core.monotonic_ms()
@@ -120,7 +120,7 @@ function Lookout:rest()
       self:wake()
       return is_same ~= nil or nil, message, code
     end
-    self.heard_ms, state.current_ms = now, asked_ms
+    self.heard_ms, tbl.current_ms = now, asked_ms
   until now >= until_ms
   return true
 end

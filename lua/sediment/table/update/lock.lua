@@ -2,17 +2,17 @@
 -- callbacks called, in order.
 --
 -- A job is one such turn. It can be taken from a coroutine that will not resume. If that coroutine
--- resumes after all, it finds `job.is_over` set, and must change nothing more.
+-- resumes after all, it finds `update.is_over` set, and must change nothing more.
 local backend = require "sediment.table.backend"
 local core = require "sediment.core"
 local fiber_id = require "sediment.scheduler.fiber_id"
 local transient = require "sediment.base.transient"
 
-local turn = {}
+local lock = {}
 
 local PAUSE_MAX_MS = 500
 
-turn.TAKEN = "the table is already being updated, by the caller of this callback or in another "
+lock.TAKEN = "the table is already being updated, by the caller of this callback or in another "
   .. "coroutine"
 local SLOW = "timed out; the table is fetching records over a slow link in the background"
 
@@ -20,107 +20,107 @@ local SLOW = "timed out; the table is fetching records over a slow link in the b
 local status = rawget(coroutine, "_status") or coroutine.status
 
 -- Weak, since plain Lua cannot tell a dropped coroutine from one that is merely suspended.
-local jobs = setmetatable({}, { __mode = "kv" })
+local holders = setmetatable({}, { __mode = "kv" })
 
 -- A host may drop a coroutine without notice. It then never returns from its pause.
-local function is_abandoned(job)
-  if job.request then
-    if not job.state.scheduler.host.has_thread(job.request, job.thread) then return true end
-  elseif job.thread and status(job.thread) == "dead" then
+local function is_abandoned(update)
+  if update.request then
+    if not update.tbl.scheduler.host.has_thread(update.request, update.thread) then return true end
+  elseif update.thread and status(update.thread) == "dead" then
     return true
   end
   local now = core.monotonic_ms()
-  if job.pauses ~= job.seen_pauses then job.seen_pauses, job.seen_ms = job.pauses, now end
-  return job.pauses % 2 == 1 and now - job.seen_ms >= PAUSE_MAX_MS
+  if update.pauses ~= update.seen_pauses then update.seen_pauses, update.seen_ms = update.pauses, now end
+  return update.pauses % 2 == 1 and now - update.seen_ms >= PAUSE_MAX_MS
 end
 
-turn.is_abandoned = is_abandoned
+lock.is_abandoned = is_abandoned
 
 --- Ends the current job, if there is one.
----@param state table
-function turn.revoke(state)
-  local job = jobs[state]
-  if job then job.is_over, jobs[state] = true, nil end
+---@param tbl table
+function lock.revoke(tbl)
+  local update = holders[tbl]
+  if update then update.is_over, holders[tbl] = true, nil end
 end
 
----@param state table
----@return table? job
-function turn.holder(state)
-  local job = jobs[state]
-  if not (job and is_abandoned(job)) then return job end
-  turn.revoke(state)
-  if job.reader then job.reader:close() end
+---@param tbl table
+---@return table? update
+function lock.holder(tbl)
+  local update = holders[tbl]
+  if not (update and is_abandoned(update)) then return update end
+  lock.revoke(tbl)
+  if update.reader then update.reader:close() end
 end
 
 --- Whether the caller is a callback of the current job. Without a scheduler, any caller may be.
----@param state table
+---@param tbl table
 ---@return boolean
-function turn.is_inside(state)
-  if not jobs[state] then return false end
-  local job = turn.holder(state)
-  return job ~= nil and (not state.pace or job.thread == coroutine.running())
+function lock.is_inside(tbl)
+  if not holders[tbl] then return false end
+  local update = lock.holder(tbl)
+  return update ~= nil and (not tbl.pace or update.thread == coroutine.running())
 end
 
 --- Whether the current job is executing, so that the caller is certainly one of its callbacks.
----@param state table
+---@param tbl table
 ---@return boolean
-function turn.is_running(state)
-  local job = jobs[state]
-  local now = job and job.fiber == fiber_id() and (job.thread and status(job.thread) or "running")
+function lock.is_running(tbl)
+  local update = holders[tbl]
+  local now = update and update.fiber == fiber_id() and (update.thread and status(update.thread) or "running")
   return now == "running" or now == "normal"
 end
 
----@param state table
+---@param tbl table
 ---@return boolean
-function turn.can_wait(state) return state.scheduler:can_yield() and not turn.is_inside(state) end
+function lock.can_wait(tbl) return tbl.scheduler:can_yield() and not lock.is_inside(tbl) end
 
 --- Makes the caller the coroutine of a job.
----@param job table
-function turn.claim(job)
-  local request = job.state.scheduler.host.request
-  job.thread, job.fiber, job.request = coroutine.running(), fiber_id(), request and request()
+---@param update table
+function lock.claim(update)
+  local request = update.tbl.scheduler.host.request
+  update.thread, update.fiber, update.request = coroutine.running(), fiber_id(), request and request()
 end
 
--- `job` lives until here: compiled code would let go of it once it is in the weak table.
-local function leave(job, ok, ...)
-  if jobs[job.state] == job then jobs[job.state] = nil end
-  if job.reader then job.reader:close() end
+-- `update` lives until here: compiled code would let go of it once it is in the weak table.
+local function leave(update, ok, ...)
+  if holders[update.tbl] == update then holders[update.tbl] = nil end
+  if update.reader then update.reader:close() end
   if not ok then error(..., 0) end
   return ...
 end
 
---- Returns the results of `work(job, ...)`, or `busy` if it cannot wait for its turn. It waits no
+--- Returns the results of `work(update, ...)`, or `busy` if it cannot wait for its turn. It waits no
 --- longer than the store's timeout for a job that has more time than that.
----@param state table
+---@param tbl table
 ---@param work function
 ---@return ...
-function turn.take(state, work, ...)
+function lock.take(tbl, work, ...)
   local since_ms
-  while turn.holder(state) do
-    if not turn.can_wait(state) then return nil, turn.TAKEN, "busy" end
-    local allowance, now = state.allowance, core.monotonic_ms()
+  while lock.holder(tbl) do
+    if not lock.can_wait(tbl) then return nil, lock.TAKEN, "busy" end
+    local fetch_timeout, now = tbl.fetch_timeout, core.monotonic_ms()
     since_ms = since_ms or now
-    if allowance and allowance:is_in_use() and now - since_ms >= allowance.timeout_ms then
+    if fetch_timeout and fetch_timeout:is_in_use() and now - since_ms >= fetch_timeout.timeout_ms then
       return transient.fail(SLOW, "timeout")
     end
-    state.scheduler:sleep(1)
-    if state.closed or state.life.closed then return backend.closed() end
+    tbl.scheduler:sleep(1)
+    if tbl.closed or tbl.life.closed then return backend.closed() end
   end
-  local job = { state = state, thread = false, fiber = false, request = false, pauses = 0 }
-  turn.claim(job)
-  job.is_following = state.follower == job.thread
-  jobs[state] = job
-  return leave(job, pcall(work, job, ...))
+  local update = { tbl = tbl, thread = false, fiber = false, request = false, pauses = 0 }
+  lock.claim(update)
+  update.is_following = tbl.follower == update.thread
+  holders[tbl] = update
+  return leave(update, pcall(work, update, ...))
 end
 
---- Lets other requests run, if it is time to. `job.pauses` is odd meanwhile.
----@param job table
+--- Lets other requests run, if it is time to. `update.pauses` is odd meanwhile.
+---@param update table
 ---@param bytes integer
-function turn.pace(job, bytes)
-  job.pauses = job.pauses + 1
-  job.state.pace(bytes)
-  if job.state.life.closed then job.is_over = true end
-  job.pauses = job.pauses + 1
+function lock.pace(update, bytes)
+  update.pauses = update.pauses + 1
+  update.tbl.pace(bytes)
+  if update.tbl.life.closed then update.is_over = true end
+  update.pauses = update.pauses + 1
 end
 
-return turn
+return lock

@@ -6,7 +6,7 @@ local transient = require "sediment.base.transient"
 
 --- Followers keep their own fields in it too.
 ---@class sediment.table.update.round
----@field state table
+---@field tbl table
 ---@field cut? sediment.table.cut
 ---@field first? integer the partition to start with
 ---@field gap_in? integer the last partition in which an offset had no record
@@ -36,7 +36,7 @@ local function read_partitions(round, follower, count)
 end
 
 local function attempt(round, follower)
-  local count, message, code = round.state.topic:partitions()
+  local count, message, code = round.tbl.topic:partitions()
   if not count then return nil, message, code end
   local done, cut
   done, message, code = follower.begin(round, count)

@@ -6,9 +6,9 @@ local SAMPLE = 64
 
 -- Returns the offset, key, value and timestamp of the first record from `offset` on that `accept`
 -- takes; false if there is none; or nil, message, code.
-local function find(state, p, offset, accept)
+local function find(tbl, p, offset, accept)
   local reader, message, code =
-    state.log.reader(state.topic, p, offset, false, nil, state.keep_lease)
+    tbl.log.reader(tbl.topic, p, offset, false, nil, tbl.keep_lease)
   if not reader then return nil, message, code end
   local found, key, value, timestamp
   repeat
@@ -23,11 +23,11 @@ local function any() return true end
 
 -- Compaction leaves an offset without a record, but so does another topic's commit marker. The
 -- oldest records of a compacted log are mostly live, so the table must have one of them.
-local function shares_old_record(state, p, start, stop, source)
+local function shares_old_record(tbl, p, start, stop, source)
   local left, is_shared = SAMPLE, false
-  local found, message, code = find(state, p, start, function(offset, key, value, timestamp)
+  local found, message, code = find(tbl, p, start, function(offset, key, value, timestamp)
     local own, own_offset, own_timestamp, own_p
-    if key and value and not state.closed then
+    if key and value and not tbl.closed then
       own, own_offset, own_timestamp, own_p = source:entry(key)
     end
     is_shared = own_p == p and own_offset == offset and own_timestamp == timestamp and own == value
@@ -39,46 +39,46 @@ local function shares_old_record(state, p, start, stop, source)
 end
 
 --- Whether the log still has the last record that `source` has applied from partition `p`.
----@param state table
+---@param tbl table
 ---@param source table a map or an overlay
 ---@param p integer
 ---@param offset integer
 ---@param is_same fun(key: string?, value: string?, timestamp: integer?): boolean
 ---@return boolean?, string?, string?
-function same_log.has_record(state, source, p, offset, is_same)
-  local start, log_end, floor, cleaned_end = state.log.bounds(state.topic, p)
+function same_log.has_record(tbl, source, p, offset, is_same)
+  local start, log_end, floor, cleaned_end = tbl.log.bounds(tbl.topic, p)
   if not start then return nil, log_end, floor end
   if offset < start or offset >= log_end then return offset < start end
-  local found, key, value, timestamp = find(state, p, offset, any)
+  local found, key, value, timestamp = find(tbl, p, offset, any)
   if found == nil then return value == "offset_out_of_range" or nil, key, value end
   if found == offset then return is_same(key, value, timestamp) end
   if cleaned_end then return offset < cleaned_end end
-  return shares_old_record(state, p, start, offset, source)
+  return shares_old_record(tbl, p, start, offset, source)
 end
 
 --- For a table that has reached `position` without finding a record, as among aborted ones.
----@param state table
+---@param tbl table
 ---@param p integer
 ---@param position integer
 ---@return boolean?, string?, string?
-function same_log.has_none_before(state, p, position)
-  local start, log_end, floor = state.log.bounds(state.topic, p)
+function same_log.has_none_before(tbl, p, position)
+  local start, log_end, floor = tbl.log.bounds(tbl.topic, p)
   if not start then return nil, log_end, floor end
   if position <= start then return true end
-  local found, message, code = find(state, p, start, any)
+  local found, message, code = find(tbl, p, start, any)
   if found == nil then return code == "offset_out_of_range" or nil, message, code end
   return not found or found >= position
 end
 
 --- As has_record, for the table's file, which has a hash of that record.
----@param state table
+---@param tbl table
 ---@param p integer
 ---@param offset integer
 ---@param hash integer
 ---@return boolean?, string?, string?
-function same_log.matches_file(state, p, offset, hash)
-  local map = state.map
-  return same_log.has_record(state, map, p, offset, function(key, value, timestamp)
+function same_log.matches_file(tbl, p, offset, hash)
+  local map = tbl.map
+  return same_log.has_record(tbl, map, p, offset, function(key, value, timestamp)
     return map:hash(key, value, timestamp) == hash
   end)
 end

@@ -28,26 +28,26 @@ local REFRESH_MS = 3600 * 1000
 --- The functions return true, false if the update must start again, or nil, message, code.
 --- `advance` comes before each `read` and before `finish`.
 ---@class sediment.table.partition_follower
----@field place fun(job: table, p: integer): sediment.table.place|false
----@field rebuild fun(job: table, p: integer, bounds: sediment.table.bounds, why: string): ...
----@field advance fun(job: table, p: integer, bounds: sediment.table.bounds): ...
----@field read fun(job: table, p: integer, bounds: sediment.table.bounds): ...
----@field finish fun(job: table, p: integer, bounds: sediment.table.bounds, began_ms: integer): ...
+---@field place fun(round: table, p: integer): sediment.table.place|false
+---@field rebuild fun(round: table, p: integer, bounds: sediment.table.bounds, why: string): ...
+---@field advance fun(round: table, p: integer, bounds: sediment.table.bounds): ...
+---@field read fun(round: table, p: integer, bounds: sediment.table.bounds): ...
+---@field finish fun(round: table, p: integer, bounds: sediment.table.bounds, began_ms: integer): ...
 
 --- Returns "read" or "finish", or why to rebuild: "ahead", "missed" or "unread".
----@param state table
+---@param tbl table
 ---@param p integer
 ---@param place sediment.table.place
 ---@param reads integer
 ---@return string? action
 ---@return any bounds or the message
 ---@return string? code
-function sync.next(state, p, place, reads)
+function sync.next(tbl, p, place, reads)
   local read_at = reads == 0 and place.read_at or nil
   if read_at and place.kept_since then
     read_at = math.min(read_at, place.kept_since + REFRESH_MS)
   end
-  local start, log_end, floor, cleaned_end = state.log.bounds(state.topic, p, read_at)
+  local start, log_end, floor, cleaned_end = tbl.log.bounds(tbl.topic, p, read_at)
   if not start then return nil, log_end, floor end
   local action, checked = "unread", 0
   if place.position then
@@ -59,25 +59,25 @@ function sync.next(state, p, place, reads)
 end
 
 --- Opens a reader that stops before `to`. If the log does not report compaction, it sets
---- `job.gap_in` when an offset has no record.
----@param job sediment.table.update.round
+--- `round.gap_in` when an offset has no record.
+---@param round sediment.table.update.round
 ---@param p integer
 ---@param from integer
 ---@param to? integer
 ---@param is_mark? boolean whether to return only the last record of each key
 ---@return table? reader, string?, string?
-function sync.reader(job, p, from, to, is_mark)
-  local state = job.state
-  local allowance = state.allowance and state.allowance:claim() or nil
+function sync.reader(round, p, from, to, is_mark)
+  local tbl = round.tbl
+  local fetch_timeout = tbl.fetch_timeout and tbl.fetch_timeout:claim() or nil
   local reader, message, code =
-    state.log.reader(state.topic, p, from, is_mark or false, to, state.keep_lease, allowance)
-  if not to or state.log.reports_compaction then return reader, message, code end
-  if is_mark then job.gap_in = p end
+    tbl.log.reader(tbl.topic, p, from, is_mark or false, to, tbl.keep_lease, fetch_timeout)
+  if not to or tbl.log.reports_compaction then return reader, message, code end
+  if is_mark then round.gap_in = p end
   if is_mark or not reader then return reader, message, code end
   return {
     next = function()
       local offset, key, value, timestamp, headers = reader:next()
-      if (offset or to) > from then job.gap_in = p end
+      if (offset or to) > from then round.gap_in = p end
       from = (offset or to) + 1
       return offset, key, value, timestamp, headers
     end,
@@ -88,39 +88,39 @@ end
 
 -- The time that this takes does not make a verification due, or a slow link would carry each last
 -- batch twice.
-local function download(job, f, ...)
-  local state, began_ms = job.state, core.monotonic_ms()
-  local done, message, code = f(job, ...)
-  local now, verified_ms = core.monotonic_ms(), state.verified_ms
+local function download(round, f, ...)
+  local tbl, began_ms = round.tbl, core.monotonic_ms()
+  local done, message, code = f(round, ...)
+  local now, verified_ms = core.monotonic_ms(), tbl.verified_ms
   if done and verified_ms < now then
-    state.verified_ms = math.min(now, verified_ms + now - began_ms)
+    tbl.verified_ms = math.min(now, verified_ms + now - began_ms)
   end
   return done, message, code
 end
 
----@param job sediment.table.update.round
+---@param round sediment.table.update.round
 ---@param p integer
 ---@param follower sediment.table.partition_follower
 ---@return boolean?, string?, string?
-function sync.partition(job, p, follower)
+function sync.partition(round, p, follower)
   local reads, began_ms = 0, core.monotonic_ms()
   for _ = 1, sync.TRIES do
-    local place = follower.place(job, p)
+    local place = follower.place(round, p)
     if not place then return false end
-    local action, bounds, code = sync.next(job.state, p, place, reads)
+    local action, bounds, code = sync.next(round.tbl, p, place, reads)
     if not action then return nil, bounds, code end
     -- With exact bounds, sync.next knows when records past the cut are needed.
-    local goal = not job.state.log.reports_compaction and job.cut[p + 1]
-    local may_lack_records = job.gap_in == p or bounds.start > (place.start or -1)
-    if goal and may_lack_records and bounds.log_end > goal then job.may_lack_successors = true end
+    local goal = not round.tbl.log.reports_compaction and round.cut[p + 1]
+    local may_lack_records = round.gap_in == p or bounds.start > (place.start or -1)
+    if goal and may_lack_records and bounds.log_end > goal then round.may_lack_successors = true end
     if goal and action == "read" and place.position >= goal then action = "finish" end
     local done, message
     if action == "read" or action == "finish" then
-      done, message, code = follower.advance(job, p, bounds)
-      if done and action == "finish" then return follower.finish(job, p, bounds, began_ms) end
-      if done then done, message, code = download(job, follower.read, p, bounds) end
+      done, message, code = follower.advance(round, p, bounds)
+      if done and action == "finish" then return follower.finish(round, p, bounds, began_ms) end
+      if done then done, message, code = download(round, follower.read, p, bounds) end
     else
-      done, message, code = download(job, follower.rebuild, p, bounds, action)
+      done, message, code = download(round, follower.rebuild, p, bounds, action)
     end
     if done then
       reads = reads + 1

@@ -219,7 +219,9 @@ local function write(self, commit)
   local partitions, message, code = self.topic:partitions()
   if not partitions then return nil, message, code end
   if table_snapshot.is_of_other_topic(self, partitions) then return nil, OTHER_TOPIC, "resync" end
-  if next(self.unsettled) or next(self.lent) then return nil, "the last update or write did not finish; update the table first", "busy" end
+  if next(self.unsettled) or next(self.edited) then
+    return nil, "the last update or write did not finish; update the table first", "busy"
+  end
   local places, schema, writer, bytes
   places, message, code = places_of(self, self.partitions)
   if places then schema, message, code = log_function(self, "seal")(self) end
@@ -268,7 +270,7 @@ end
 --- Whether one is to be written without being asked for: what it costs goes with the number of keys, so as many records are to come
 --- first. Not before on_change has heard of what the last one had and the log has not.
 function table_snapshot.is_due(self)
-  return self.snapshot_name and self.unsaved and not self.stale and not next(self.lent)
+  return self.snapshot_name and self.unsaved and not self.stale and not next(self.edited)
     and self.changes - self.saved_at >= math.max(self.snapshot_every, self.live)
     and self.scheduler:allows "work" and table_snapshot.settle(self)
 end

@@ -13,14 +13,14 @@ local function number_of(text)
   return tonumber(text) or (text == "all" and math.huge or -math.huge)
 end
 
----@param self table
+---@param tbl table
 ---@return string
-function saved_versions.encode(self)
-  if self.partitions == 1 then return "" end
-  local home = self.home or { partitioner = "none", partitions = 0 }
+function saved_versions.encode(tbl)
+  if tbl.partitions == 1 then return "" end
+  local home = tbl.home or { partitioner = "none", partitions = 0 }
   local lines = { ("%s %d "):format(home.partitioner, home.partitions) }
-  lines[2] = text_of(self.forgotten_ms) .. "\n"
-  for key, list in pairs(self.versions) do
+  lines[2] = text_of(tbl.forgotten_ms) .. "\n"
+  for key, list in pairs(tbl.versions) do
     for _, v in ipairs(list) do
       lines[#lines + 1] = ("%d %s %s %d %d "):format(v.partition, text_of(v.offset),
         text_of(v.timestamp), v.value and 1 or 0, #key) .. key .. "\n"
@@ -39,24 +39,24 @@ function saved_versions.split(sealed)
   return sealed:sub(from, from + size - 1), sealed:sub(from + size)
 end
 
----@param self table
+---@param tbl table
 ---@param text string
 ---@param read_at number
-function saved_versions.restore(self, text, read_at)
+function saved_versions.restore(tbl, text, read_at)
   local name, count, forgotten, at = text:match "^(%w+) (%d+) (%S+)\n()"
-  self.home = name ~= "none" and { partitioner = name, partitions = tonumber(count) }
-  self.forgotten_ms = number_of(forgotten)
+  tbl.home = name ~= "none" and { partitioner = name, partitions = tonumber(count) }
+  tbl.forgotten_ms = number_of(forgotten)
   while at <= #text do
     local p, offset, timestamp, is_live, size, from =
       text:match("^(%d+) (%S+) (%S+) (%d) (%d+) ()", at)
     local key = text:sub(from, from + tonumber(size) - 1)
-    local list = self.versions[key] or {}
+    local list = tbl.versions[key] or {}
     list[#list + 1] = {
       partition = tonumber(p), offset = tonumber(offset), timestamp = tonumber(timestamp),
       value = is_live == "1",
     }
-    if is_live == "0" then self.kept_since[tonumber(p)] = read_at end
-    self.versions[key], at = list, from + #key + 1
+    if is_live == "0" then tbl.kept_since[tonumber(p)] = read_at end
+    tbl.versions[key], at = list, from + #key + 1
   end
 end
 

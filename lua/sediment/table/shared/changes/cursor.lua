@@ -13,7 +13,7 @@
 -- A phase is a function that does a bounded step, and returns as Cursor:next does. Only `fetch`
 -- yields, and it changes nothing before its last yield.
 local Deadlines = require "sediment.table.shared.changes.deadlines"
-local Moment = require "sediment.table.shared.changes.snapshot"
+local Snapshot = require "sediment.table.shared.changes.snapshot"
 local backend = require "sediment.table.backend"
 local expiry = require "sediment.table.rules.expiry"
 local fetch = require "sediment.table.shared.changes.fetch"
@@ -48,7 +48,7 @@ end
 -- Call once for each change, even if its value is skipped. Cursor:next reports `expired` first.
 local function note_change(self, key, value, offset, p, timestamp, deadline)
   local last = self.deadlines:replace(self, key, value and deadline or nil, offset, p)
-  if value and expiry.precedes(self.state, last, timestamp, deadline) then self.expired = key end
+  if value and expiry.precedes(self.tbl, last, timestamp, deadline) then self.expired = key end
 end
 
 local function report(self, key, value, offset, p)
@@ -118,8 +118,8 @@ local function resync(self)
   self.base:close()
   self.goal:close()
   close_older(self)
-  self.base, self.goal, self.unfiled, self.unfiled_count = Moment.empty(), false, {}, 0
-  self.is_exact, self.has_strayed, self.deadlines = false, false, Deadlines.new(self.state)
+  self.base, self.goal, self.unfiled, self.unfiled_count = Snapshot.empty(), false, {}, 0
+  self.is_exact, self.has_strayed, self.deadlines = false, false, Deadlines.new(self.tbl)
   enter(self, aim)
   return "resync"
 end
@@ -128,7 +128,7 @@ end
 local function is_same_topic(self, base)
   local goal = self.goal
   if base.topic ~= goal.topic then return false end
-  if self.state.log.knows_topic_ids then return true end
+  if self.tbl.log.pins_topic then return true end
   return base.build == goal.build and base.overlay == goal.overlay
 end
 
@@ -252,7 +252,7 @@ local function report_winner(self, key, text, offset, p, ...)
   end
   if holder == p and text then note_change(self, key, text, offset, p, ...) end
   -- The winner may be dated before the deadline, so that only this tombstone shows the expiry.
-  if not text and expiry.precedes(self.state, self.deadlines:last(self.base, key), (...)) then
+  if not text and expiry.precedes(self.tbl, self.deadlines:last(self.base, key), (...)) then
     note_change(self, key, nil, offset, p)
     self.expired = key
   end
@@ -289,7 +289,7 @@ local function read_log(self)
     return p + 1 < self.goal.partitions and enter(self, read_log) or arrive(self)
   end
   local goal = self.goal
-  local fetched = backend.unless_closed(self.state, fetch, self.base, p, from, to, self.prefix)
+  local fetched = backend.unless_closed(self.tbl, fetch, self.base, p, from, to, self.prefix)
   local is_overtaken = self.goal ~= goal or self.batch ~= batch or self.phase ~= read_log
   if is_overtaken or self.partition ~= p then return true end
   if not fetched then return compare(self) end
@@ -304,7 +304,7 @@ local function find_reclaimed(self)
 end
 
 function aim(self)
-  self.goal = Moment.of(self.state)
+  self.goal = Snapshot.of(self.tbl)
   if not self.goal then return false end
   local is_continuous = is_same_topic(self, self.base) and self.base:leads_to(self.goal)
   local loses_file = self.base.pin and not self.goal.pin -- Its keys must move to `unfiled`.
@@ -318,9 +318,9 @@ end
 -- Reading the heap --------------------------------------------------------------------------------
 
 local function is_in_view(self)
-  local state = self.state
-  if state.source ~= state.map then return false, false end
-  return self.base.pin:compare(state.map)
+  local tbl = self.tbl
+  if tbl.source ~= tbl.map then return false, false end
+  return self.base.pin:compare(tbl.map)
 end
 
 local function is_repeated(self, offset, p)
@@ -336,7 +336,7 @@ local function read_heap(self)
     if not key then return true end
     local last = self.deadlines:replace_linked(key, deadline, linked, is_in_span)
     if not is_extended and is_repeated(self, offset, p) then return true end
-    if value and expiry.precedes(self.state, last, timestamp, deadline) then self.expired = key end
+    if value and expiry.precedes(self.tbl, last, timestamp, deadline) then self.expired = key end
     if is_superseded(self, key, value, offset, p) then return true end
     forget(self, key)
     if not value and offset < select(3, self.goal:partition(p)) then return true, key end
@@ -374,7 +374,7 @@ function Cursor:next()
     return nil
   end
   local overlay = self.goal and self.goal.overlay
-  if overlay and overlay ~= self.state.source then return change_goal(self) end
+  if overlay and overlay ~= self.tbl.source then return change_goal(self) end
   local status, key, value, offset, p = self.phase(self)
   if status == false and self.goal then change_goal(self) end
   local expired = self.expired
@@ -387,21 +387,21 @@ function Cursor:close()
   if self.goal then self.goal:close() end
   self.base:close()
   close_older(self)
-  self.base, self.goal, self.phase = Moment.empty(), false, false
-  self.batch, self.unfiled, self.held, self.deadlines = NONE, {}, false, Deadlines.new(self.state)
+  self.base, self.goal, self.phase = Snapshot.empty(), false, false
+  self.batch, self.unfiled, self.held, self.deadlines = NONE, {}, false, Deadlines.new(self.tbl)
 end
 
 --- Without `from_now`, the first round reports every live key.
----@param state table
+---@param tbl table
 ---@param prefix string
 ---@param from_now boolean
 ---@return table
-function Cursor.new(state, prefix, from_now)
+function Cursor.new(tbl, prefix, from_now)
   local self = setmetatable({
-    state = state, prefix = prefix, phase = begin, at = 0, batch = NONE, keys = NONE,
-    base = Moment.empty(), goal = from_now and Moment.of(state), older = {},
+    tbl = tbl, prefix = prefix, phase = begin, at = 0, batch = NONE, keys = NONE,
+    base = Snapshot.empty(), goal = from_now and Snapshot.of(tbl), older = {},
     unfiled = {}, unfiled_count = 0, -- key -> the partition and offset of its reported value
-    deadlines = Deadlines.new(state), expired = false,
+    deadlines = Deadlines.new(tbl), expired = false,
     held = false, -- the change that follows a reported expiry
     is_exact = false, -- the reported keys are those of the base's file
     has_compared = false, follows_comparison = false, -- see is_superseded

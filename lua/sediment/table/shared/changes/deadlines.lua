@@ -5,7 +5,7 @@
 local expiry = require "sediment.table.rules.expiry"
 
 ---@class sediment.table.rules.deadlines
----@field state table
+---@field tbl table
 ---@field known table<string, integer|false> overrides the file
 ---@field unfiled table<string, table> the same across rounds, with the overlay's positions
 ---@field carried table<string, integer|false> `known` of the next round
@@ -17,10 +17,10 @@ Deadlines.__index = Deadlines
 -- A lookup in the base's file passes every later entry of the key, so hot keys need a cache.
 local CACHED_MAX = 4096
 
----@param state table
+---@param tbl table
 ---@return sediment.table.rules.deadlines
-function Deadlines.new(state)
-  local self = { state = state, known = {}, unfiled = {}, carried = {}, cache = {}, cached = 0 }
+function Deadlines.new(tbl)
+  local self = { tbl = tbl, known = {}, unfiled = {}, carried = {}, cache = {}, cached = 0 }
   return setmetatable(self, Deadlines)
 end
 
@@ -41,7 +41,7 @@ end
 
 -- A deadline that has not passed cannot end before another record of this round.
 local function remember(self, key, in_file, deadline)
-  if expiry.has_passed(self.state, deadline) or expiry.has_passed(self.state, in_file) then
+  if expiry.has_passed(self.tbl, deadline) or expiry.has_passed(self.tbl, in_file) then
     self.known[key] = deadline or false
   end
 end
@@ -96,7 +96,7 @@ function Deadlines:last(base, key) return last_of(self, key, filed(self, base, k
 ---@param key string
 function Deadlines:carry(base, key)
   local last = self:last(base, key)
-  if expiry.has_passed(self.state, last) then self.carried[key] = last end
+  if expiry.has_passed(self.tbl, last) then self.carried[key] = last end
 end
 
 local function has_reached(goal, places)

@@ -3,8 +3,8 @@ local core = require "sediment.core"
 
 local BATCH_BYTES, RECORD_BYTES = 256 * 1024, 128
 
-local function read(state, p, from, to, prefix)
-  local reader = state.log.reader(state.topic, p, from, false)
+local function read(tbl, p, from, to, prefix)
+  local reader = tbl.log.reader(tbl.topic, p, from, false)
   if not reader then return nil end
   local batch, bytes = { position = from, count = 0 }, 0 ---@type table?, integer
   while batch and batch.position < to and bytes < BATCH_BYTES do
@@ -30,26 +30,26 @@ end
 --- Returns the key, value, offset, timestamp and deadline of each record, with false for nil, and
 --- the `position` reached. It returns nil if the log cannot be read, or may have lost a change that
 --- `base` had not seen.
----@param state table
+---@param tbl table
 ---@param base sediment.table.moment
 ---@param p integer
 ---@param from integer
 ---@param to integer
 ---@param prefix string
 ---@return table?
-return function(state, base, p, from, to, prefix)
+return function(tbl, base, p, from, to, prefix)
   local position, checked = base:partition(p)
-  if from == position and checked < position and state.log.reports_compaction then
+  if from == position and checked < position and tbl.log.reports_compaction then
     checked = math.min(checked, from) -- The table itself may have read past a purged tombstone.
   elseif from >= to then
     return { position = to }
   else
     checked = from
   end
-  local read_at = base:read_at(state, p)
-  local batch = read(state, p, from, to, prefix)
-  if not batch or state.closed or state.life.closed then return nil end
-  local start, log_end, floor, cleaned_end = state.log.bounds(state.topic, p, read_at)
+  local read_at = base:read_at(tbl, p)
+  local batch = read(tbl, p, from, to, prefix)
+  if not batch or tbl.closed or tbl.life.closed then return nil end
+  local start, log_end, floor, cleaned_end = tbl.log.bounds(tbl.topic, p, read_at)
   if not start or start > from or floor >= checked then return nil end
   -- Compaction may have removed a record in favor of one past `to`.
   local has_gaps = batch.count < batch.position - from

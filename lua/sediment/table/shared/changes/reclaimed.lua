@@ -6,7 +6,7 @@ local expiry = require "sediment.table.rules.expiry"
 local reclaimed = {}
 
 local function is_at_risk(cursor, deadline, p, offset)
-  return expiry.has_passed(cursor.state, deadline) and offset <= select(4, cursor.goal:partition(p))
+  return expiry.has_passed(cursor.tbl, deadline) and offset <= select(4, cursor.goal:partition(p))
 end
 
 ---@param cursor sediment.table.cursor

@@ -12,8 +12,8 @@
 ---@field own table<integer, table> copies of the overlay's partitions
 ---@field build integer?
 ---@field topic any
-local Moment = {}
-Moment.__index = Moment
+local Snapshot = {}
+Snapshot.__index = Snapshot
 
 local NONE = {}
 
@@ -23,7 +23,7 @@ local function new(topic, overlay, pin, heap_end, partitions, build, is_expiring
     topic = topic, overlay = overlay, own = NONE, pin = pin or false, heap_end = heap_end or 0,
     partitions = partitions or 0, build = build, is_expiring = is_expiring or false,
     is_skewed = not overlay and is_skewed or false, is_abridged = is_abridged or false,
-  }, Moment)
+  }, Snapshot)
   if not overlay then return self end
   self.own = {}
   for p, own in pairs(overlay.partitions) do
@@ -37,26 +37,26 @@ local function pinned(topic, overlay, pin, ...) return pin and new(topic, overla
 
 --- Before the table had any key.
 ---@return sediment.table.moment
-function Moment.empty() return new(false, false) end
+function Snapshot.empty() return new(false, false) end
 
----@param state table
+---@param tbl table
 ---@return sediment.table.moment|false false if the table must be updated first
-function Moment.of(state)
-  local source = state.source
+function Snapshot.of(tbl)
+  local source = tbl.source
   if not source then return false end
-  if source == state.map then return pinned(state.topic, false, source:pin()) end
-  if not source.base then return new(state.topic, source) end
-  return pinned(state.topic, source, source.base:pin())
+  if source == tbl.map then return pinned(tbl.topic, false, source:pin()) end
+  if not source.base then return new(tbl.topic, source) end
+  return pinned(tbl.topic, source, source.base:pin())
 end
 
 --- The present state of the same file.
 ---@return sediment.table.moment|false
-function Moment:again() return pinned(self.topic, false, self.pin:again()) end
+function Snapshot:again() return pinned(self.topic, false, self.pin:again()) end
 
 --- An overlay shows the file wherever that is ahead of it.
 ---@param p integer
 ---@return integer position, integer checked, integer start, integer purge_floor
-function Moment:partition(p)
+function Snapshot:partition(p)
   local position, checked, start, floor
   if self.pin then position, checked, start, floor = self.pin:partition(p) end
   local own = self.own[p] or NONE
@@ -65,13 +65,13 @@ function Moment:partition(p)
 end
 
 --- When a cluster's partition had been read to its position, by the monotonic clock.
----@param state table
+---@param tbl table
 ---@param p integer
 ---@return number?
-function Moment:read_at(state, p)
+function Snapshot:read_at(tbl, p)
   if self.own[p] then return self.own[p][5] end
-  local read_ms = state.log.read_at and self.pin and select(5, self.pin:partition(p))
-  return read_ms and state.log.read_at(state, read_ms) or nil
+  local read_ms = tbl.log.read_at and self.pin and select(5, self.pin:partition(p))
+  return read_ms and tbl.log.read_at(tbl, read_ms) or nil
 end
 
 --- A key's entry at this moment or later. Without an overlay it comes from the pinned file, whose
@@ -79,7 +79,7 @@ end
 ---@param key string
 ---@return string|false|nil value, integer? offset, integer? partition
 ---@return integer? timestamp, integer? deadline
-function Moment:entry(key)
+function Snapshot:entry(key)
   if not self.overlay then
     local value, offset, p, _, _, timestamp, deadline = self.pin:find(key)
     return value, offset, p, timestamp, deadline
@@ -92,7 +92,7 @@ end
 ---@param key string
 ---@param p integer
 ---@return boolean
-function Moment:is_spread(key, p)
+function Snapshot:is_spread(key, p)
   local value, holder, is_extended, _
   if self.overlay then
     holder, is_extended = self.overlay:locate(key)
@@ -106,7 +106,7 @@ end
 --- any. Both are of one topic.
 ---@param later sediment.table.moment
 ---@return boolean is_continuous, boolean? has_records
-function Moment:leads_to(later)
+function Snapshot:leads_to(later)
   local has_records = false
   for p = 0, math.max(self.partitions, later.partitions) - 1 do
     local from, _, old_start, old_floor = self:partition(p)
@@ -122,7 +122,7 @@ end
 ---@param p integer
 ---@param offset integer
 ---@return boolean
-function Moment:has_applied(p, offset)
+function Snapshot:has_applied(p, offset)
   return self.pin and (self.pin:partition(p) or 0) > offset
 end
 
@@ -131,12 +131,12 @@ end
 ---@param p integer
 ---@param offset integer
 ---@return boolean
-function Moment:covers(key, p, offset)
+function Snapshot:covers(key, p, offset)
   return self:has_applied(p, offset) and self.pin:find(key) and true or false
 end
 
-function Moment:close()
+function Snapshot:close()
   if self.pin then self.pin:close() end
 end
 
-return Moment
+return Snapshot

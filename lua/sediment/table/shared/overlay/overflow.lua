@@ -4,23 +4,23 @@ local overflow = {}
 local RECORDS_MAX = 100000
 
 --- Whether the records that the file lacks are few enough to keep in memory.
----@param state table
+---@param tbl table
 ---@return boolean
-function overflow.fits(state)
+function overflow.fits(tbl)
   local missing = 0
-  for p = 0, (state.topic:partitions() or 0) - 1 do
-    local start, log_end = state.log.bounds(state.topic, p)
-    if not start or state.closed then return false end
-    missing = missing + log_end - math.max(start, state.map:position(p) or 0)
+  for p = 0, (tbl.topic:partitions() or 0) - 1 do
+    local start, log_end = tbl.log.bounds(tbl.topic, p)
+    if not start or tbl.closed then return false end
+    missing = missing + log_end - math.max(start, tbl.map:position(p) or 0)
   end
   return missing <= RECORDS_MAX
 end
 
-local function lacks_only(state, overlay, version)
+local function lacks_only(tbl, overlay, version)
   local missing = 0
-  for p = 0, state.partitions - 1 do
-    local own, filed = overlay.reading[p], state.map:position(p)
-    local start, log_end, floor = state.log.bounds(state.topic, p)
+  for p = 0, tbl.partitions - 1 do
+    local own, filed = overlay.reading[p], tbl.map:position(p)
+    local start, log_end, floor = tbl.log.bounds(tbl.topic, p)
     if not own or start ~= own.start or floor ~= own.purge_floor then return false end
     if log_end ~= own.position + (p == version.partition and 1 or 0) then return false end
     if own.checked < own.position or (overlay.base and filed ~= own.base_position) then
@@ -32,18 +32,18 @@ local function lacks_only(state, overlay, version)
 end
 
 --- Adds the caller's own record without reading it back. Returns false if an update is needed.
----@param state table
+---@param tbl table
 ---@param key string
 ---@param version sediment.table.version
 ---@return boolean
-function overflow.add(state, key, version)
-  local overlay = state.overlay
-  if not overlay or overlay ~= state.source or overlay.is_unusable then return false end
+function overflow.add(tbl, key, version)
+  local overlay = tbl.overlay
+  if not overlay or overlay ~= tbl.source or overlay.is_unusable then return false end
   if overlay.published_round ~= overlay.rounds then return false end
   if version.value ~= nil and type(version.value) ~= "string" then return false end
-  if not version.value and state.partitions > 1 then return false end
-  if overlay.base and select(3, state.map:count()) ~= overlay.build then return false end
-  if not lacks_only(state, overlay, version) then return false end
+  if not version.value and tbl.partitions > 1 then return false end
+  if overlay.base and select(3, tbl.map:count()) ~= overlay.build then return false end
+  if not lacks_only(tbl, overlay, version) then return false end
   local p, position = version.partition, version.offset + 1
   local own, shown = overlay.reading[p], overlay.partitions[p]
   overlay:set(key, p, version)
