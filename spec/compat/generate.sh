@@ -48,3 +48,4 @@ done
 [ "$version" -lt 4 ] || generate "journal-$version" write_journal killed
 [ ! -d "$checkout/lua/sediment/job/window" ] || generate "windows-$version" write_windows closed
 [ ! -d "$checkout/lua/sediment/queue" ] || generate "queue-$version" write_queue closed
+[ ! -d "$checkout/lua/sediment/queue" ] || generate "expiries-$version" write_expiries closed

@@ -99,11 +99,10 @@ local function tombstone_ms(rules, topic, p, stats)
 end
 
 -- Retention by time is already counted as if no key expired.
-local function growth_of(rules, topic, p, stats, deadline_of)
-  local has_deadlines = deadline_of or rules.config["key.expiry"]
-  if rules.kept_ms or not has_deadlines then return { log = 0, table = 0 } end
+local function growth_of(rules, topic, p, stats)
+  if rules.kept_ms or not rules.config["key.expiry"] then return { log = 0, table = 0 } end
   local ms = tombstone_ms(rules, topic, p, stats)
-  return ttl_growth.of(topic, p, stats, ms < FOREVER and ms or 0, deadline_of)
+  return ttl_growth.of(topic, p, stats, ms < FOREVER and ms or 0)
 end
 
 -- Tombstones that last only a few passes of the cleaner, as in a queue's state, do not accumulate.
@@ -159,7 +158,7 @@ end
 ---@param topic sediment.topic
 ---@param config table<string, any>
 ---@param partitions table<integer, table> of topic:stats
----@param options { is_uploading: boolean, extra: number, deadline_of?: sediment.deadline_of }
+---@param options { is_uploading: boolean, extra: number }
 ---@return sediment.log_estimate
 function log_estimate.of(topic, config, partitions, options)
   local rules = rules_of(config, options.is_uploading)
@@ -180,7 +179,7 @@ function log_estimate.of(topic, config, partitions, options)
   for p = 0, #partitions do
     local stats = partitions[p]
     local waiting, rate_code = between_passes(rules, topic, p, stats)
-    local growth, growth_code = growth_of(rules, topic, p, stats, options.deadline_of)
+    local growth, growth_code = growth_of(rules, topic, p, stats)
     local deleted, deleted_code = tombstones_of(rules, topic, p, stats)
     if not (waiting and growth and deleted) then
       return { why = UNREADABLE:format(rate_code or growth_code or deleted_code) }

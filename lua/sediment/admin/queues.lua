@@ -152,11 +152,8 @@ end
 function queues.cursors(store, queue)
   return must(with_state(store, queue, function(state)
     local cursors = {}
-    must(state:refresh())
-    for i, reader in ipairs(state.readers) do
-      local cursor = layout.decode_cursor(state.table:get(reader.key), state.id)
-      cursors[i - 1] = { offset = cursor and cursor.offset or 0 }
-    end
+    state:refresh()
+    for p = 0, #state.readers - 1 do cursors[p] = { offset = state:cursor_offset(p) or 0 } end
     return cursors
   end))
 end

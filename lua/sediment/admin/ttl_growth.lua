@@ -1,6 +1,7 @@
 -- How much more a compacted partition holds once its first keys with a ttl begin to expire, or its
 -- first tombstones to be removed.
 local core = require "sediment.core"
+local expired = require "sediment.metadata.expired"
 local write_rate = require "sediment.admin.write_rate"
 
 local ttl_growth = {}
@@ -10,21 +11,16 @@ local RUN = 8 -- records that are read from each stride
 local TOMBSTONE_FACTOR = 2.5 -- Once keys expire, their tombstones about double the offsets per day.
 local FEW_BYTES = 4096 -- Some stray deletions are no load.
 
----@alias sediment.deadline_of fun(key: string?, value: string, headers: string[][]?): number?
-
----@type sediment.deadline_of
-local function by_header(_, _, headers) return headers and core.deadline(headers) end
-
 -- Each record stands for as many as its stride has left, judging by the gaps between the first few.
-local function read_stride(topic, p, from, to, deadline_of)
+local function read_stride(topic, p, from, to)
   local run, reached = {}, to
   local range = { partition = p, from = from, to = to, isolation = "uncommitted" }
   for offset, key, value, time, headers in topic:records(range) do
-    local deadline = value and time >= 0 and deadline_of(key, value, headers)
+    local deadline = value and time >= 0 and headers and core.deadline(headers)
     run[#run + 1] = {
       offset = offset, time = time, ttl = deadline and deadline - time, is_tombstone = not value,
       bytes = write_rate.record_bytes(key, value, headers),
-      tombstone_bytes = write_rate.record_bytes(key),
+      tombstone_bytes = write_rate.record_bytes(key, nil, expired.HEADERS),
     }
     if #run == RUN then
       reached = offset + 1
@@ -39,10 +35,10 @@ local function read_stride(topic, p, from, to, deadline_of)
   return run
 end
 
-local function read_runs(topic, p, start, limit, deadline_of)
+local function read_runs(topic, p, start, limit)
   local runs, bytes = {}, 0
   local code = write_rate.each_stride(start, limit, function(from, to)
-    runs[#runs + 1] = read_stride(topic, p, from, to, deadline_of or by_header)
+    runs[#runs + 1] = read_stride(topic, p, from, to)
     for _, it in ipairs(runs[#runs]) do bytes = bytes + it.bytes end
   end)
   return runs, bytes, code
@@ -112,12 +108,11 @@ end
 ---@param p integer
 ---@param stats sediment.partition_stats
 ---@param tombstone_ms number how long an expired key's tombstone is retained
----@param deadline_of? sediment.deadline_of if something other than key expiry deletes the keys
 ---@return sediment.ttl_growth?
 ---@return string? code if records could not be read
-function ttl_growth.of(topic, p, stats, tombstone_ms, deadline_of)
+function ttl_growth.of(topic, p, stats, tombstone_ms)
   local start, limit = write_rate.start_of(stats), stats.log_end_offset
-  local runs, all_bytes, code = read_runs(topic, p, start, limit, deadline_of)
+  local runs, all_bytes, code = read_runs(topic, p, start, limit)
   if code then return nil, code end
   local bytes, too_young, tombstones =
     extrapolate(runs, first_with_ttl(runs, start), limit, tombstone_ms)

@@ -3,6 +3,7 @@
 --
 -- Each partition saves where it may have some (csrc/log/FORMAT.md), so that this rule and its cost
 -- apply nowhere else.
+local check = require "sediment.base.check"
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
 local expired = require "sediment.metadata.expired"
@@ -125,6 +126,7 @@ local function read_partition(self, config, p, most, pace)
   end
 
   local left, range = most - (to - position), { partition = p, from = position, to = to }
+  if check.is_local(self.topic) then range.on_corrupt = "skip" end -- Its reader reports that.
   self.values[p] = self.values[p] or {}
   for offset, key, value, timestamp, headers in self.topic:records(range) do
     if offset > position then self.first_gaps[p] = self.first_gaps[p] or position end
