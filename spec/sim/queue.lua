@@ -55,7 +55,7 @@ local function check_commits(copy)
   local group, state = copy:group "g", copy:table "t.g.state"
   for p, commit in pairs(group and group.offsets.t or {}) do
     local text = state and state:get(layout.cursor_key(p))
-    local cursor = text and layout.decode_cursor(text, text:match "%x+").offset or 0
+    local cursor = text and layout.decode_cursor(text).offset or 0
     assert(commit.offset <= cursor, "the group's commit is beyond the cursor")
   end
   if state then state:close() end

@@ -1,7 +1,8 @@
 -- The keys and values of a queue's state, which docs/format.md specifies.
--- A value that cannot be decoded is raised as an error object.
 local core = require "sediment.core"
+local errors = require "sediment.base.errors"
 local last_header = require "sediment.metadata.last_header"
+local position = require "sediment.topic.position"
 
 local layout = {
   IDENTITY = "q", COUNTS = "n",
@@ -14,18 +15,16 @@ local layout = {
   -- The bound of a task, and of what else a transaction moves with it. One record may be larger.
   TASK_BYTES = 1024 * 1024,
   LAST_MS = 9999999999999, -- A time has 13 digits in a key.
-  -- A mirror's source and target each append a tombstone, so a deadline outlasts the first.
-  SECOND_TOMBSTONE_MS = 86400000,
 }
 
 local UNREADABLE = "the queue's state is corrupt, or of a later release"
-local COUNTS = { "others", "delayed", "deadlines", "buried", "expired", "lost", "resets" }
+local COUNTS = { "others", "delayed", "deadlines", "dead_letters", "expired", "lost", "resets" }
 -- Release 0.4.0 drops these, and they are then 0. See clock.lua and admin/pending_estimate.lua.
 local LATER_COUNTS = { "latest_ms", "before_gap_ms", "gap_until_ms", "max_pending", "max" }
 local concat, format, sub = table.concat, string.format, string.sub
 
 local function require_that(condition)
-  if not condition then error(core.error(UNREADABLE, "corrupt"), 0) end
+  if not condition then errors.fail("corrupt", UNREADABLE) end
 end
 
 ---@param topic string
@@ -69,7 +68,7 @@ end
 function layout.decode_counts(text)
   local counts, next_word = {}, (text or ""):gmatch "%S+"
   for _, name in ipairs(COUNTS) do
-    counts[name] = tonumber(text and (next_word() or "") or 0)
+    counts[name] = not text and 0 or tonumber(next_word() or "")
     require_that(counts[name])
   end
   for _, name in ipairs(LATER_COUNTS) do counts[name] = tonumber(next_word() or "") or 0 end
@@ -78,12 +77,10 @@ end
 
 -- ---- cursors ----
 
----@class sediment.queue.cursor
----@field id string the topic's, in hexadecimal
----@field offset integer the next that nobody has taken
+--- Its offset is the next that nobody has taken, and its fingerprint that of the last record.
+---@class sediment.queue.cursor: sediment.position
 ---@field cleaned integer the cleaned end when the cursor was placed; earlier gaps are no loss
----@field doubt integer a tombstone before it may belong to a value that the queue never read
----@field timestamp integer of the record before `offset`, or -1
+---@field digest? fun(record: table): string that of the fingerprint, if it is not the usual one
 
 ---@param p integer
 ---@return string
@@ -103,35 +100,70 @@ function layout.erased_key(id, letter)
   return format("z%s %d %d", id, letter.partition, letter.offset)
 end
 
----@param id string
+---@param id string the topic's, in hexadecimal
 ---@param offset integer
 ---@param cleaned integer
----@param doubt? integer
----@param timestamp? integer
+---@param last? table the last record before the offset
+---@return sediment.queue.cursor
+function layout.new_cursor(id, offset, cleaned, last)
+  local fingerprints = last and { position.fingerprint(last) }
+  return { offset = offset, topic_id = id, fingerprints = fingerprints, cleaned = cleaned }
+end
+
+---@param cursor sediment.queue.cursor
 ---@return string
-function layout.encode_cursor(id, offset, cleaned, doubt, timestamp)
-  return (format("%s %d %d %d %d", id, offset, cleaned, doubt or 0, timestamp or -1))
+function layout.encode_cursor(cursor)
+  return (format("%s %d", position.encode(cursor), cursor.cleaned))
+end
+
+local function timestamp_of(record) return format("%d.", record.timestamp) end
+
+-- Release 0.4.0 knows the last record by its timestamp.
+local function decode_old_cursor(text)
+  local id, offset, cleaned, timestamp = text:match "^(%x+) (%d+) (%-?%d+) %-?%d+ (%-?%d+)"
+  require_that(id)
+  local cursor = layout.new_cursor(id, tonumber(offset) --[[@as integer]],
+    tonumber(cleaned) --[[@as integer]])
+  if tonumber(timestamp) < 0 then return cursor end
+  cursor.fingerprints = { { offset = cursor.offset - 1, digest = timestamp .. "." } }
+  cursor.digest = timestamp_of
+  return cursor
+end
+
+---@param text string
+---@return sediment.queue.cursor
+function layout.decode_cursor(text)
+  local word, cleaned = text:match "^(%S+) (%-?%d+)"
+  local cursor = word and position.decode(word) --[[@as sediment.queue.cursor?]]
+  if not cursor then return decode_old_cursor(text) end
+  cursor.cleaned = tonumber(cleaned) --[[@as integer]]
+  return cursor
 end
 
 --- Returns nil if the cursor is missing, or is for an earlier topic of the same name.
 ---@param text? string
 ---@param id string
----@return sediment.queue.cursor?
-function layout.decode_cursor(text, id)
+---@return integer?
+function layout.cursor_offset(text, id)
   if not text then return nil end
-  local its_id, offset, cleaned, doubt, timestamp =
-    text:match "^(%x+) (%d+) (%-?%d+) (%-?%d+) (%-?%d+)"
-  require_that(its_id)
-  if its_id ~= id then return nil end
-  return { id = id, offset = tonumber(offset), cleaned = tonumber(cleaned),
-    doubt = tonumber(doubt), timestamp = tonumber(timestamp) }
+  local cursor = layout.decode_cursor(text)
+  if cursor.topic_id ~= id then return nil end
+  return cursor.offset
 end
 
---- The key under which the deadline of a record's key is remembered.
+-- ---- the deadlines that release 0.4.0 has saved ----
+
 ---@param record table
 ---@return string
 function layout.deadline_key(record)
   return format("x%d.%s", record.partition, core.digest("", { { key = record.key } }))
+end
+
+---@param text? string
+---@return { deadline: integer, timestamp: integer }?
+function layout.decode_deadline(text)
+  local deadline, timestamp = (text or ""):match "^(%d+) (%-?%d+)"
+  return deadline and { deadline = tonumber(deadline), timestamp = tonumber(timestamp) }
 end
 
 -- ---- tasks ----
@@ -220,8 +252,8 @@ end
 ---@return integer?
 function layout.delay_of(record)
   local text = record.headers and last_header(record.headers, layout.DUE_HEADER)
-  local due = text and #text <= 20 and text:find "^%d+$" and tonumber(text)
-  return due and math.floor(math.min(due, layout.LAST_MS)) or nil
+  if not text or #text > 20 or not text:find "^%d+$" then return nil end
+  return math.floor(math.min(tonumber(text), layout.LAST_MS))
 end
 
 --- Since when a record can be offered.
@@ -233,11 +265,12 @@ function layout.ready_ms(record, now)
   return (math.max(layout.delay_of(record) or 0, timestamp >= 0 and timestamp or now))
 end
 
+local function size_of(value) return value and #value or -1 end
+
 local function encode_headers(headers)
   local parts = {}
   for i, header in ipairs(headers) do
-    parts[i] = format("%d %d ", #header[1], header[2] and #header[2] or -1)
-      .. header[1] .. (header[2] or "")
+    parts[i] = format("%d %d ", #header[1], size_of(header[2])) .. header[1] .. (header[2] or "")
   end
   return (concat(parts))
 end
@@ -245,7 +278,7 @@ end
 local function encode_sizes(record)
   local key, value, headers = record.key, record.value, record.headers
   return (format("%d %d %d %d %d %d ", record.partition, record.offset, record.timestamp,
-    key and #key or -1, value and #value or -1, headers and #headers or 0))
+    size_of(key), size_of(value), headers and #headers or 0))
 end
 
 --- A task's value, which has a copy of its records.

@@ -1,14 +1,13 @@
 -- Takes new records from a partition and moves its cursor. Whatever has removed a record before the
--- cursor reached it is reported here. Failures are raised as error objects.
+-- cursor reached it is reported here.
 local core = require "sediment.core"
 local dead_letters = require "sediment.queue.dead_letters"
-local errors = require "sediment.base.errors"
-local expiry = require "sediment.queue.take.old_expiries"
+local expired = require "sediment.metadata.expired"
 local layout = require "sediment.queue.state.layout"
+local old_expiries = require "sediment.queue.take.old_expiries"
+local position = require "sediment.topic.position"
 local record_size = require "sediment.topic.record_size"
 local renewal = require "sediment.metadata.renewal"
-
-local must = errors.must
 
 local backlog = {}
 
@@ -27,18 +26,63 @@ local function lose(edit, reader, from, count, cause)
   edit:warn(LOST, reader.name, reader.partition, count, from, cause)
 end
 
--- Returns the cursor's value and what it says.
+-- ---- the cursor ----
+
+-- Returns the cursor, and whether it must be saved even if it does not move.
 local function read_cursor(edit, reader)
-  local id, text = edit.state.id, edit.tx:get(edit.table, reader.key)
-  if text and text == reader.text then return text, reader.cursor end
-  local cursor = layout.decode_cursor(text, id)
-  if cursor then return text, cursor end
-  if not text then edit:count("others", 1) end
-  if text and reader.partition == 0 then
-    edit:count("resets", 1)
-    edit:warn(RECREATED, reader.name)
+  local text = edit.tx:get(edit.table, reader.key)
+  if not text then
+    edit:count("others", 1)
+    return layout.new_cursor(edit.state.id, 0, 0), true
   end
-  return nil, { id = id, offset = 0, cleaned = 0, doubt = 0, timestamp = -1 }
+  if text == reader.text then return reader.cursor, false end
+  return layout.decode_cursor(text), false
+end
+
+local function check_log(edit, reader, cursor, start, log_end)
+  local digest = cursor.digest or position.digest
+  return position.check(cursor, {
+    topic_id = edit.state.id, start = start, log_end = log_end, may_have_gaps = true,
+    digest_at = function(offset)
+      local record = reader:record_at(offset)
+      return record and digest(record)
+    end,
+  })
+end
+
+-- Returns a new cursor if the log is no longer the one that the queue has read.
+local function after_reset(edit, reader, cursor, start, log_end)
+  local id = edit.state.id
+  -- The check reads a record, so a reader that has passed it repeats it only for a reason.
+  local is_verified = reader.from >= 0 and cursor.topic_id == id and cursor.offset <= log_end
+  if is_verified or check_log(edit, reader, cursor, start, log_end) == "same" then return nil end
+
+  if cursor.topic_id ~= id then
+    if reader.partition == 0 then
+      edit:count("resets", 1)
+      edit:warn(RECREATED, reader.name)
+    end
+    return layout.new_cursor(id, 0, 0)
+  end
+  edit:count("resets", 1)
+  if cursor.offset > log_end then
+    edit:warn(TRUNCATED, reader.name, reader.partition, log_end, cursor.offset)
+  else
+    edit:warn(REPLACED, reader.name, reader.partition, cursor.offset)
+  end
+  return layout.new_cursor(id, math.min(cursor.offset, log_end), cursor.cleaned)
+end
+
+-- ---- the records ----
+
+local function is_unmarked_tombstone(record)
+  if record.value or not record.key then return false end
+  return not expired.is_marked(nil, record.headers)
+end
+
+local function is_expiry(edit, record)
+  if is_unmarked_tombstone(record) then return old_expiries.includes(edit, record) end
+  return expired.is_marked(record.value, record.headers)
 end
 
 -- The record that it repeats may never have been offered, so skipping it could lose a task.
@@ -48,8 +92,16 @@ local function warn_of_renewal(edit, record)
   edit:warn(RENEWAL, record.topic, record.partition, record.offset)
 end
 
-local function offer(edit, claim, record, size, doubt)
-  if expiry.is_tombstone(edit, record, doubt) or edit:drops_expired(record) then return end
+-- Returns false if the record must wait for the next transaction.
+local function offer(edit, claim, record)
+  if is_unmarked_tombstone(record) and old_expiries.must_read_more(edit.state, record) then
+    claim.awaits_old_expiries = true
+    return false
+  end
+  local size = record_size(record.key, record.value, record.headers)
+  if not edit:admits(size) then return false end
+  if is_expiry(edit, record) or edit:drops_expired(record) then return true end
+
   if record.headers then warn_of_renewal(edit, record) end
   local due = layout.delay_of(record)
   if size > dead_letters.RECORD_MAX then
@@ -59,88 +111,89 @@ local function offer(edit, claim, record, size, doubt)
   else
     claim.records[#claim.records + 1] = record
   end
+  return true
 end
 
 -- Returns the offset at which reading continues. Other partitions may still have records.
 local function after_failure(edit, claim, reader, offset, message, code)
-  if code == "corrupt" and claim.options.skips_corrupt then
-    local to = math.max(offset, must(reader:end_of_corruption()))
-    if to > offset then lose(edit, reader, offset, to - offset, message) end
+  if code == "offset_out_of_range" then -- Retention has just passed it.
     claim.has_more = true
-    return to
+    return offset
   end
-  if code == "offset_out_of_range" then claim.has_more = true end -- Retention has just passed it.
-  if code ~= "offset_out_of_range" then claim.message, claim.code = message, code end
-  return offset
+  if code ~= "corrupt" or not claim.options.skips_corrupt then
+    claim.message, claim.code = message, code
+    return offset
+  end
+  local to = math.max(offset, reader:end_of_corruption())
+  if to > offset then lose(edit, reader, offset, to - offset, message) end
+  claim.has_more = true
+  return to
 end
 
--- A log that was restored and has grown again is not too short, so its last record is compared.
-local function is_replaced(reader, cursor, start)
-  if cursor.timestamp < 0 or cursor.offset <= start then return false end
-  local last = reader:record_at(cursor.offset - 1)
-  return last and last.timestamp ~= cursor.timestamp
+-- Returns how many offsets of a gap compaction has emptied, and the cleaned end. A gap after that
+-- never had committed records.
+local function compacted_in(reader, from, to, cleaned)
+  cleaned = select(4, core.bounds(reader.topic, reader.partition)) or cleaned
+  return math.max(0, math.min(to, cleaned) - from), cleaned
 end
 
--- Returns the new offset, doubt and timestamp of the cursor.
+-- Returns the offset that it has reached, and the last record that it has passed.
 local function read(edit, claim, reader, cursor, offset, cleaned)
-  local doubt, index, gaps, first_gap = cursor.doubt, 0, 0, nil
-  local records, max, last = claim.records, claim.max, nil
-  while #records < max do
+  local index, last, compacted, first_gap = 0, nil, 0, nil
+  while #claim.records < claim.max do
     local record, message, code = reader:peek(index)
-    local reached = record and record.offset or math.max(offset, reader.position)
-    local size = record and record_size(record.key, record.value, record.headers)
-    if record and not edit:admits(size) then claim.has_more = true break end
-    -- A gap after the cleaned end never had committed records.
-    cleaned = reached > offset and select(4, core.bounds(reader.topic, reader.partition)) or cleaned
-    if reached > offset and offset < cleaned then
-      gaps, first_gap = gaps + math.min(reached, cleaned) - offset, first_gap or offset
-      doubt = cleaned
-    end
-    if not record then
-      offset = message and after_failure(edit, claim, reader, reached, message, code) or reached
+    if record and not offer(edit, claim, record) then
+      claim.has_more = true
       break
     end
-    offer(edit, claim, record, size, doubt)
+    local reached = record and record.offset or math.max(offset, reader.position)
+    if reached > offset then
+      local count
+      count, cleaned = compacted_in(reader, offset, reached, cleaned)
+      if count > 0 then compacted, first_gap = compacted + count, first_gap or offset end
+    end
+    if not record then
+      offset = reached
+      if message then offset = after_failure(edit, claim, reader, reached, message, code) end
+      break
+    end
     offset, index, last = reached + 1, index + 1, record
   end
-  if gaps > 0 and cleaned > cursor.cleaned then
-    lose(edit, reader, first_gap, gaps, "compaction has removed them")
+  if compacted > 0 and cleaned > cursor.cleaned then
+    lose(edit, reader, first_gap, compacted, "compaction has removed them")
   end
-  return offset, doubt, last and last.offset + 1 == offset and last.timestamp or -1
+  return offset, last
 end
 
----@param edit sediment.queue.state.edit
----@param claim sediment.queue.take.claim
----@param reader sediment.queue.state.reader
+---@param edit sediment.queue.edit
+---@param claim sediment.queue.claim
+---@param reader sediment.queue.reader
 function backlog.take(edit, claim, reader)
-  local may_be_read = reader.from >= reader.position
-  if may_be_read and reader.from == reader.topic:latest(reader.partition) then return end
-  local text, cursor = read_cursor(edit, reader)
+  local is_drained = reader.from >= reader.position
+  if is_drained and reader.from == reader.topic:latest(reader.partition) then return end
+  local cursor, is_new = read_cursor(edit, reader)
   -- The bounds come after the cursor, so that it is beyond them only if the log was truncated.
   local start, log_end, code, cleaned = core.bounds(reader.topic, reader.partition)
   if not start then
     claim.message, claim.code = log_end, code
     return
   end
-  local offset = math.max(start, math.min(cursor.offset, log_end))
-  if offset > cursor.offset then
-    lose(edit, reader, cursor.offset, start - cursor.offset,
+  local reset = after_reset(edit, reader, cursor, start, log_end)
+  if reset then cursor, is_new = reset, true end
+
+  local from = math.max(start, cursor.offset)
+  if from > cursor.offset then
+    lose(edit, reader, cursor.offset, from - cursor.offset,
       "retention, delete_records or a power failure has removed them")
-  elseif offset < cursor.offset then
-    edit:count("resets", 1)
-    edit:warn(TRUNCATED, reader.name, reader.partition, log_end, cursor.offset)
-  elseif reader.from < 0 and is_replaced(reader, cursor, start) then
-    edit:count("resets", 1)
-    edit:warn(REPLACED, reader.name, reader.partition, offset)
-    text = nil
   end
-  reader:seek(offset, cleaned)
-  local after, doubt, timestamp = read(edit, claim, reader, cursor, offset, cleaned)
-  if text and after == cursor.offset then return end
+  reader:seek(from, cleaned)
+  local offset, last = read(edit, claim, reader, cursor, from, cleaned)
+  if offset == cursor.offset and not is_new then return end
+
   -- Until this has committed, the partition must not look read to its end.
-  if offset ~= cursor.offset or not text then reader.from = -1 end
-  reader.cursor, cursor.offset, cursor.doubt, cursor.timestamp = cursor, after, doubt, timestamp
-  reader.text = layout.encode_cursor(cursor.id, after, cursor.cleaned, doubt, timestamp)
+  if is_new or from > cursor.offset then reader.from = -1 end
+  reader.cursor = layout.new_cursor(cursor.topic_id, offset, cursor.cleaned, last)
+  reader.text = layout.encode_cursor(reader.cursor)
   edit.tx:put(edit.table, reader.key, reader.text)
   edit.state.has_moved = true
 end
