@@ -31,10 +31,12 @@ function check.store(store, method)
   if core.life(store).closed then error("use after close: the store is closed", 3) end
 end
 
---- Whether it is a store on this machine, and no handle or job's view of one.
----@param store any
+--- Whether a store or a topic is on this machine. A handle or a job's view always counts as local.
+---@param object any
 ---@return boolean
-function check.is_local_store(store) return getmetatable(store).__name == "sediment.store" end
+function check.is_local(object) return not getmetatable(object).__name:find("kafka", 1, true) end
+
+check.is_local_store = check.is_local
 
 --- A whole number that both Luas have exactly.
 function check.whole(value) return type(value) == "number" and value % 1 == 0 and math.abs(value) <= 2 ^ 53 end

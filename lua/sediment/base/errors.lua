@@ -40,6 +40,18 @@ end
 ---@return any ...
 function errors.catch(f, ...) return to_results(pcall(f, ...)) end
 
+--- Returns the first result of `f`. If that raises anything, this calls `undo` and raises it again.
+---@param undo function
+---@param f function
+---@param ... any
+---@return any
+function errors.undo_on_failure(undo, f, ...)
+  local ok, result = pcall(f, ...)
+  if ok then return result end
+  undo()
+  error(result, 0)
+end
+
 --- Turns a function that raises its failures into one that returns them.
 ---@param f function
 ---@return function

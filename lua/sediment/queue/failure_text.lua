@@ -1,16 +1,26 @@
 -- The text of a failure, for a dead letter or the log.
 local unicode = require "sediment.base.unicode"
 
-local LOGGED_MAX = 300
+local failure_text = {}
+
+local BRIEF_MAX = 300
 
 --- A function can raise any value, even one whose __tostring fails.
 ---@param value any
----@param is_for_log? boolean
 ---@return string
-return function(value, is_for_log)
-  local message = type(value) == "table" and not getmetatable(value) and value.message
-  local ok, text = pcall(tostring, type(message) == "string" and message or value)
-  text = ok and type(text) == "string" and text or type(value)
-  if not is_for_log then return text end
-  return (unicode.abbreviate(text, LOGGED_MAX):gsub("%c", " "))
+function failure_text.full(value)
+  local is_plain_table = type(value) == "table" and not getmetatable(value)
+  if is_plain_table and type(value.message) == "string" then return value.message end
+  local ok, text = pcall(tostring, value)
+  if ok and type(text) == "string" then return text end
+  return (type(value))
 end
+
+--- The same as one short line.
+---@param value any
+---@return string
+function failure_text.brief(value)
+  return (unicode.abbreviate(failure_text.full(value), BRIEF_MAX):gsub("%c", " "))
+end
+
+return failure_text

@@ -3,10 +3,10 @@ local Scheduler = require "sediment.scheduler"
 local Work = require "sediment.queue.work"
 local check = require "sediment.base.check"
 local errors = require "sediment.base.errors"
+local failure_text = require "sediment.queue.failure_text"
 local lease = require "sediment.queue.lease"
 local open = require "sediment.queue.open"
 local options = require "sediment.queue.options"
-local reason_of = require "sediment.queue.failure_text"
 local stats_of = require "sediment.queue.stats"
 local take = require "sediment.queue.take"
 local usage = require "sediment.base.usage"
@@ -71,7 +71,7 @@ end
 function Queue:retry(task, given)
   check_open(self, "retry", true)
   local own, delay_ms, reason = lease_of(self, "retry", task), options.retry(given)
-  return lease.retry(own, delay_ms, reason_of(reason or NO_REASON))
+  return lease.retry(own, delay_ms, failure_text.full(reason or NO_REASON))
 end
 
 --- Makes a task's records dead letters.
@@ -80,7 +80,7 @@ end
 ---@return true? ok, string? message, sediment.code? code
 function Queue:reject(task, reason)
   check_open(self, "reject", true)
-  return lease.reject(lease_of(self, "reject", task), reason_of(reason or NO_REASON))
+  return lease.reject(lease_of(self, "reject", task), failure_text.full(reason or NO_REASON))
 end
 
 --- Lets a task's lease end `ms` from now; by default, `lease_ms`.

@@ -1,5 +1,6 @@
 -- What a worker does with the task that it has taken. The task's key is the token of its lease:
--- every move changes it, so a worker that finds the key still has the task.
+-- every move changes it, so a worker that finds the key still has the task. These functions return
+-- their failures, as the queue's methods do.
 local Edit = require "sediment.queue.state.edit"
 local core = require "sediment.core"
 local dead_letters = require "sediment.queue.dead_letters"
@@ -22,7 +23,7 @@ local LONGEST_BACKOFF_MS, JITTER = 3600 * 1000, 0.2
 ---@field options sediment.queue.options
 ---@field token string
 ---@field text string the task's value when it was taken
----@field buried integer how many dead letters the queue had written by then
+---@field dead_letters integer how many dead letters the queue had written by then
 ---@field granted_ms integer when it began, or was last renewed
 ---@field has_seen_fence? boolean the program's `extend` has returned `fenced`
 ---@field next_token? string of a renewal that may have committed in another coroutine
@@ -48,9 +49,9 @@ end
 
 -- clock.lua changes the time in a key, which does not end the lease.
 local function find_corrected(self, tx)
-  local state, rest = self.state.table, layout.rest_of(self.token)
-  for key in range.keys(state, layout.TASKS, self.token, false, false) do
-    if layout.rest_of(key) == rest then return key, tx:get(state, key) end
+  local tbl, rest = self.state.table, layout.rest_of(self.token)
+  for key in range.keys(tbl, layout.TASKS, self.token, false, false) do
+    if layout.rest_of(key) == rest then return key, tx:get(tbl, key) end
   end
 end
 
@@ -59,15 +60,16 @@ end
 ---@param is_done? boolean the work has succeeded
 ---@return string?
 function Lease:remove(tx, is_done)
-  local state, token = self.state.table, self.token
-  local text = tx:get(state, token)
+  local tbl, token = self.state.table, self.token
+  local text = tx:get(tbl, token)
   if not text and self.next_token then
     token = self.next_token --[[@as string]]
-    text = tx:get(state, token)
+    text = tx:get(tbl, token)
   end
   if not text then token, text = find_corrected(self, tx) end
-  if not text and is_done and self.handed_over then token, text = find_successor(self, tx) end
-  if text then tx:delete(state, token) end
+  local may_finish_successor = is_done and self.handed_over
+  if not text and may_finish_successor then token, text = find_successor(self, tx) end
+  if text then tx:delete(tbl, token) end
   return text
 end
 
@@ -84,14 +86,14 @@ end
 Lease.FENCED = FENCED
 
 ---@param state sediment.queue.state
----@param claim sediment.queue.take.claim
+---@param claim sediment.queue.claim
 ---@return sediment.task
 function lease.new_task(state, claim)
   local own = setmetatable({
     state = state, options = claim.options, token = claim.token, attempts = claim.attempt,
     partition = claim.records[1].partition, offset = claim.records[1].offset,
     kind = claim.kind, is_suspect = claim.is_suspect, is_finished = false, text = claim.text,
-    buried = claim.buried, granted_ms = claim.now,
+    dead_letters = claim.dead_letters, granted_ms = claim.now,
   }, Lease)
   local records = claim.records
   return { records = records, attempt = claim.attempt, deadline = claim.deadline, lease = own }
@@ -107,20 +109,23 @@ end
 
 local function remove(edit, own, is_done)
   local text = own:remove(edit.tx, is_done)
-  -- nginx would log an error object, but this is only ever returned.
+  -- nginx would log errors.fail, since it cannot see that Edit.try returns this.
   if not text then error({ message = FENCED, code = "fenced" }, 0) end
   return text
 end
 
 local function finish(own, f, argument)
-  local done, message, code = Edit.run(own.state, f, own, argument)
-  if done then own.is_finished = true else own.failure = message end
-  if done then return true end
-  return nil, message, code
+  local done, message, code = Edit.try(own.state, f, own, argument)
+  if not done then
+    own.failure = message
+    return nil, message, code
+  end
+  own.is_finished = true
+  return true
 end
 
 -- The program may have changed the task's records, so these come from its value.
-local function bury(edit, own, reason)
+local function add_dead_letters(edit, own, reason)
   local records = layout.decode_task(remove(edit, own), own.state.topic_name)
   dead_letters.add(edit, own.options.dead_letter, records, reason)
 end
@@ -162,14 +167,14 @@ function lease.ack(own) return finish(own, remove, true) end
 ---@param own sediment.queue.lease
 ---@param reason string
 ---@return true?, string?, string?
-function lease.reject(own, reason) return finish(own, bury, reason) end
+function lease.reject(own, reason) return finish(own, add_dead_letters, reason) end
 
 ---@param own sediment.queue.lease
 ---@param delay_ms? integer instead of the back-off
 ---@param reason string
 ---@return true?, string?, string?
 function lease.retry(own, delay_ms, reason)
-  if own.attempts >= own.options.attempts then return finish(own, bury, reason) end
+  if own.attempts >= own.options.attempts then return finish(own, add_dead_letters, reason) end
   return finish(own, give_back, delay_ms)
 end
 
@@ -178,7 +183,7 @@ end
 ---@return true?, string?, string?
 function lease.extend(task, ms)
   local own = task.lease
-  local done, renewed, code = Edit.run(own.state, renew, own, ms)
+  local done, renewed, code = Edit.try(own.state, renew, own, ms)
   if not done then return nil, renewed, code end
   own.token, own.granted_ms, task.deadline = renewed.token, renewed.deadline - ms, renewed.deadline
   return true

@@ -44,9 +44,8 @@ end
 -- math.huge stands for no limit.
 local function count(method, argument, name, value, default)
   if value == nil then return default end
-  if value == math.huge or check.whole(value) and value >= 1 then
-    return math.floor(math.min(value, 2 ^ 31))
-  end
+  local is_count = check.whole(value) and value >= 1
+  if is_count or value == math.huge then return math.floor(math.min(value, 2 ^ 31)) end
   usage.reject(method, argument, ("%s: an integer of 1 or more expected, got %s"):format(name,
     check.shown(value)))
 end

@@ -1,5 +1,4 @@
 -- queue:stats. It only reads, so a read-only store has it too.
--- Failures are raised as error objects.
 local Reader = require "sediment.queue.state.reader"
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
@@ -50,9 +49,9 @@ local function add_backlog(stats, state, now)
   local since = now
   for _, reader in ipairs(state.readers) do
     local p, text = reader.partition, state.table:get(reader.key)
-    local cursor = layout.decode_cursor(text, state.id)
+    local cursor = layout.cursor_offset(text, state.id)
     local start, log_end = must(state.topic:earliest(p)), must(state.topic:latest(p))
-    local offset = cursor and cursor.offset or 0
+    local offset = cursor or 0
     -- A worker may have taken the records that retention has deleted since the cursor was read.
     if offset < start and must(state.table:update()) and state.table:get(reader.key) == text then
       stats.lost = stats.lost + start - offset
@@ -70,7 +69,8 @@ end
 local function since_of(_, text) return (layout.task_head(text)) end
 
 local function add_tasks(stats, state, now)
-  local since = math.min(now, layout.due_of(layout.DELAYED, (state.table:ceiling "w")) or now)
+  local first_due = layout.due_of(layout.DELAYED, (state.table:ceiling(layout.DELAYED)))
+  local since = math.min(now, first_due or now)
   for key, its_since in pairs(state:map_tasks(layout.TASKS, since_of)) do
     local is_leased = select(2, layout.attempts_of(key)) ~= layout.WAITING
       and layout.due_of(layout.TASKS, key) > now
@@ -84,14 +84,14 @@ end
 ---@param state sediment.queue.state
 ---@return sediment.queue_stats
 return function(state)
-  local is_fresh, message, code = state:refresh()
+  local is_fresh, message, code = errors.catch(state.refresh, state)
   if code ~= "unknown_topic" then must(is_fresh, message, code) end
   if is_fresh then state.config_version = nil end -- The next take must see the change too.
   must(state.table:update())
   local counts, now = layout.decode_counts(state.table:get(layout.COUNTS)), core.now(state.store)
   local stats = {
     topic = state.topic_name, group = state.group, backlog = 0, leased = 0, waiting = 0,
-    delayed = counts.delayed, dead_letters_total = counts.buried, expired = counts.expired,
+    delayed = counts.delayed, dead_letters_total = counts.dead_letters, expired = counts.expired,
     lost = counts.lost, resets = counts.resets,
   }
   stats.dead_letters, stats.dead_letter_topics = redelivery.count(state)

@@ -6,7 +6,7 @@ local class = require "sediment.table.class"
 local consumer_options = require "sediment.consumer.options"
 local deferred = require "sediment.table.kv.deferred"
 local keyed = require "sediment.table.values.keyed"
-local lapses = require "sediment.transaction.unchecked_errors"
+local unchecked_errors = require "sediment.transaction.unchecked_errors"
 local ordered = require "sediment.table.shared.ordered"
 local transient = require "sediment.base.transient"
 local usage = require "sediment.base.usage"
@@ -28,7 +28,7 @@ local transaction = {}
 ---@field commit_offsets fun(self, backend: table, list: table[]?): any, any, string?
 ---@field commit fun(self, sync: boolean?): boolean?, any, any, any false after a conflict
 ---@field is_stale fun(self): boolean whether a key that it has read has changed
----@field note_lapse? fun(self, message: string, code: string) is told instead of lapses.lua
+---@field note_lapse? fun(self, message: string, code: string) is told instead of unchecked_errors.lua
 ---@field close fun(self, is_in_use: boolean) discards what was not committed
 
 ---@class sediment.transaction
@@ -380,7 +380,7 @@ local function fail(attempt, message, code)
   if attempt and attempt.note_lapse then
     attempt:note_lapse(message, code)
   else
-    lapses.note(message)
+    unchecked_errors.note(message)
   end
   return nil, message, code
 end
@@ -408,7 +408,7 @@ local function run(begin, store, f, options, left, reads)
   if done and count == 0 then return true end
   if done then return true, unpack(results, 1, count) end
   if outcome then return nil, message, code, outcome end
-  if done == nil and lapses.is_answer(tx.failure and tx.failure.method, code) then
+  if done == nil and unchecked_errors.is_condition(tx.failure and tx.failure.method, code) then
     return nil, message, code
   end
   if done == nil then return fail(attempt, message, code) end

@@ -1,21 +1,21 @@
 -- Tells queue:work that a transaction of a task's function has failed. Lua cannot show whether the
 -- function has looked at that result.
-local lapses = {}
+local unchecked_errors = {}
 
 local watched = setmetatable({}, { __mode = "k" }) -- by coroutine: false, or the first message
 
-local function running() return coroutine.running() or lapses end
+local function running() return coroutine.running() or unchecked_errors end
 
 --- Whether a failure only reports the outcome of a condition that the program has asked for.
 ---@param method string
 ---@param code? string
 ---@return boolean
-function lapses.is_answer(method, code)
+function unchecked_errors.is_condition(method, code)
   return code == "aborted" or code == "conflict" or method == "expire" and code == "not_found"
 end
 
 ---@param message string
-function lapses.note(message)
+function unchecked_errors.note(message)
   local thread = running()
   if watched[thread] == false then watched[thread] = message end
 end
@@ -24,14 +24,14 @@ end
 ---@param f function
 ---@param argument any
 ---@return string|false, boolean, any, any
-function lapses.call(f, argument)
+function unchecked_errors.call(f, argument)
   local thread = running()
   local outer = watched[thread]
   watched[thread] = false
   local ok, first, second = pcall(f, argument)
-  local lapse = watched[thread]
+  local first_failure = watched[thread]
   watched[thread] = outer
-  return lapse, ok, first, second
+  return first_failure, ok, first, second
 end
 
-return lapses
+return unchecked_errors

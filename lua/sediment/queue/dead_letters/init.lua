@@ -1,4 +1,4 @@
--- Writes a queue's dead letters. Failures are raised as error objects.
+-- Writes a queue's dead letters.
 local Reader = require "sediment.queue.state.reader"
 local bytes = require "sediment.base.bytes"
 local check = require "sediment.base.check"
@@ -36,7 +36,7 @@ function dead_letters.open(store, name)
   local topic, message, code = store:topic(name)
   if code == "unknown_topic" then topic, message, code = tasks.define_topic(store, name, CONFIG) end
   if must(must(topic, message, code):config())["cleanup.policy"]:find "compact" then
-    errors.fail("policy", COMPACTED:format(name))
+    errors.fail("policy", COMPACTED, name)
   end
   return topic
 end
@@ -47,14 +47,16 @@ local function is_shared(state, name)
 end
 
 local function cursor_at(topic, offset)
-  return layout.encode_cursor(bytes.hex(core.topic_id(topic)), offset, 0)
+  return layout.encode_cursor(layout.new_cursor(bytes.hex(core.topic_id(topic)), offset, 0))
 end
 
 -- Letters from before the first of this state are not its own, and may have been offered again.
 local function count_letters(edit, topic, name, step)
   local count = tonumber(edit.tx:get(edit.table, layout.DEAD .. name))
-  for p = 0, count and -1 or must(topic:partitions()) - 1 do
-    edit:set(layout.dead_cursor_key(name, p), cursor_at(topic, must(topic:latest(p))))
+  if not count then
+    for p = 0, must(topic:partitions()) - 1 do
+      edit:set(layout.dead_cursor_key(name, p), cursor_at(topic, must(topic:latest(p))))
+    end
   end
   edit:set(layout.DEAD .. name, ("%d"):format(math.max(0, (count or 0) + step)))
 end
@@ -66,8 +68,8 @@ local function letters_for(edit, name, records, reason)
     local extra = { dead_letter.timestamp(record) }
     if is_shared(state, name) then extra[#extra + 1] = { GROUP, state.group } end
     local letter = dead_letter.compose(record, reason, false, extra)
-    letters[i], largest =
-      letter, math.max(largest, record_size(letter.key, letter.value, letter.headers))
+    letters[i] = letter
+    largest = math.max(largest, record_size(letter.key, letter.value, letter.headers))
   end
   local topic = dead_letters.open(state.store, name)
   must(raise_limits(topic, largest, function(config, old, new)
@@ -75,11 +77,11 @@ local function letters_for(edit, name, records, reason)
       config, name, old, new))
   end))
   count_letters(edit, topic, name, #records)
-  edit:count("buried", #records)
+  edit:count("dead_letters", #records)
   return letters, topic
 end
 
----@param edit sediment.queue.state.edit
+---@param edit sediment.queue.edit
 ---@param name string of the topic
 ---@param records table[]
 ---@param reason string
@@ -91,30 +93,52 @@ function dead_letters.add(edit, name, records, reason)
 end
 
 --- Logs a dead letter that no worker has asked for.
----@param edit sediment.queue.state.edit
+---@param edit sediment.queue.edit
 ---@param record table
 ---@param reason string
 function dead_letters.warn(edit, record, reason)
   edit:warn("%s-%d@%d is a dead letter: %s", record.topic, record.partition, record.offset, reason)
 end
 
+local function is_last_letter(state, topic, name, record)
+  local letter = Reader.new(topic, name, 0):record_at(math.max(0, must(topic:latest(0)) - 1))
+  local last = letter and dead_letters.original(state, letter, 0)
+  if not last or last.value ~= record.value then return false end
+  return last.partition == record.partition and last.offset == record.offset
+end
+
 --- Adds a record that is too large for a transaction. The letter is durable before the
 --- cursor passes the record, so a crash between the two can repeat it.
----@param edit sediment.queue.state.edit
+---@param edit sediment.queue.edit
 ---@param name string
 ---@param record table
 ---@param size integer
 function dead_letters.add_oversize(edit, name, record, size)
   local reason = OVERSIZE:format(size, dead_letters.RECORD_MAX)
   local letters, topic = letters_for(edit, name, { record }, reason)
-  local last = Reader.new(topic, name, 0):record_at(math.max(0, must(topic:latest(0)) - 1))
-  last = last and dead_letters.original(edit.state, last, 0)
-  local is_repeat = last and last.partition == record.partition and last.offset == record.offset
-  if not (last and is_repeat and last.value == record.value) then
+  if not is_last_letter(edit.state, topic, name, record) then
     must(topic:append(record.key, record.value, { headers = letters[1].headers, partition = 0 }))
   end
   must(topic:flush(0))
   dead_letters.warn(edit, record, reason)
+end
+
+local function is_of_queue(state, letter)
+  if last_header(letter.headers, ORIGIN .. "topic") ~= state.topic_name then return false end
+  return not is_shared(state, letter.topic) or last_header(letter.headers, GROUP) == state.group
+end
+
+-- Returns the headers that the record had, but not its delay.
+local function original_headers(headers)
+  local last, own = #headers, {}
+  while headers[last][1] ~= ORIGIN .. "topic" do last = last - 1 end
+  for i = 1, last - 1 do
+    if headers[i][1] ~= layout.DUE_HEADER then own[#own + 1] = headers[i] end
+  end
+  -- A record that was a dead letter already had no deadline either.
+  if last_header(own, ORIGIN .. "topic") then return own end
+  for i, header in ipairs(own) do own[i] = dead_letter.restore(header) end
+  return own[1] and own
 end
 
 --- Returns the record that a letter was made from, if it is one of this queue.
@@ -123,23 +147,14 @@ end
 ---@param now integer
 ---@return table?
 function dead_letters.original(state, letter, now)
+  if not is_of_queue(state, letter) then return nil end
   local headers = letter.headers
-  local group = is_shared(state, letter.topic) and last_header(headers, GROUP)
   local p = (last_header(headers, ORIGIN .. "partition") or ""):match "^%d%d?%d?%d?%d?%d?$"
   local offset = (last_header(headers, ORIGIN .. "offset") or ""):match "^%d+$"
-  local is_ours = (group == false or group == state.group)
-    and last_header(headers, ORIGIN .. "topic") == state.topic_name
-  if not (is_ours and p and offset and check.whole(tonumber(offset))) then return nil end
-  local last, own = #headers, {}
-  while headers[last][1] ~= ORIGIN .. "topic" do last = last - 1 end
-  for i = 1, last - 1 do
-    if headers[i][1] ~= layout.DUE_HEADER then own[#own + 1] = headers[i] end
-  end
-  local is_letter = last_header(own, ORIGIN .. "topic") -- Then it had no deadline either.
-  for i = 1, is_letter and 0 or #own do own[i] = dead_letter.restore(own[i]) end
+  if not (p and offset and check.whole(tonumber(offset))) then return nil end
   return {
     topic = state.topic_name, partition = tonumber(p), offset = tonumber(offset), key = letter.key,
-    value = letter.value, timestamp = now, headers = own[1] and own,
+    value = letter.value, timestamp = now, headers = original_headers(headers),
   }
 end
 

@@ -1,5 +1,5 @@
 -- The dead letters that have not been offered again: counting, erasing and offering them. They are
--- in every topic that a worker has written some to. Failures are raised as error objects.
+-- in every topic that a worker has written some to.
 local Edit = require "sediment.queue.state.edit"
 local Reader = require "sediment.queue.state.reader"
 local bytes = require "sediment.base.bytes"
@@ -17,9 +17,9 @@ local function id_of(reader) return bytes.hex(core.topic_id(reader.topic)) end
 
 local function unread(reader, text)
   local topic, p = reader.topic, reader.partition
-  local cursor = layout.decode_cursor(text, id_of(reader))
+  local offset = layout.cursor_offset(text, id_of(reader)) or 0
   local start, log_end = must(topic:earliest(p)), must(topic:latest(p))
-  return math.min(math.max(cursor and cursor.offset or 0, start), log_end), log_end
+  return math.min(math.max(offset, start), log_end), log_end
 end
 
 local function cursor_key(reader) return layout.dead_cursor_key(reader.name, reader.partition) end
@@ -85,9 +85,7 @@ end
 function redelivery.withdraw(state, matches)
   each_partition(state, function(reader, from, to)
     each_letter(state, reader, from, to, function(letter, record)
-      if not matches(record) then return end
-      local done, message, code = Edit.run(state, mark_erased, reader, letter)
-      must(done, message, code)
+      if matches(record) then Edit.run(state, mark_erased, reader, letter) end
     end)
   end)
 end
@@ -111,10 +109,13 @@ local function retry_some(edit, reader, to)
   reader:seek(offset, 0)
   while offset < to do
     local letter = must(reader:peek(index))
-    local size = letter and record_size(letter.key, letter.value, letter.headers)
-    if letter and not edit:admits(size) then break end
-    outcomes[#outcomes + 1] = letter and offer(edit, id, letter)
-    offset, index = letter and letter.offset + 1 or to, index + 1
+    if not letter then
+      offset = to
+      break
+    end
+    if not edit:admits(record_size(letter.key, letter.value, letter.headers)) then break end
+    outcomes[#outcomes + 1] = offer(edit, id, letter)
+    offset, index = letter.offset + 1, index + 1
   end
   edit:set(key, dead_letters.cursor_at(reader.topic, offset))
   dead_letters.count(edit, reader.topic, reader.name, -#outcomes)
@@ -129,8 +130,7 @@ function redelivery.retry(state)
   local counts = { retried = 0, expired = 0, too_large = 0 }
   each_partition(state, function(reader, _, to)
     repeat
-      local done, outcomes, code = Edit.run(state, retry_some, reader, to)
-      must(done, outcomes, code)
+      local outcomes = Edit.run(state, retry_some, reader, to)
       for _, outcome in ipairs(outcomes) do counts[outcome] = counts[outcome] + 1 end
     until outcomes.is_over
   end)

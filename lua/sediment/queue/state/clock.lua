@@ -1,12 +1,8 @@
 -- Corrects the times that a queue has saved while the clock was ahead. The timestamp of a task's
--- record says when its lease or pause was granted, and thus for how long. Failures are raised as
--- error objects.
+-- record says when its lease or pause was granted, and thus for how long.
 local Edit = require "sediment.queue.state.edit"
 local core = require "sediment.core"
-local errors = require "sediment.base.errors"
 local layout = require "sediment.queue.state.layout"
-
-local must = errors.must
 
 local clock = {}
 
@@ -25,7 +21,8 @@ local function corrected_key(edit, key, text, granted_ms, before)
   if layout.is_explicit(key) then return layout.restarted(key, granted_ms, due, now) end
   local since = layout.task_head(text)
   local known = math.max(before, since <= now and since or 0)
-  return layout.with_due(key, (known > 0 and math.min(known, now) or now) + due - granted_ms)
+  local start = known > 0 and math.min(known, now) or now
+  return layout.with_due(key, start + due - granted_ms)
 end
 
 -- Returns the key `after` which to continue, if any, and how many tasks it has `moved`.
@@ -50,16 +47,10 @@ local function correct_some(edit, after, before)
   return { moved = moved }
 end
 
-local function run(state, f, a, b)
-  local done, result, code = Edit.run(state, f, a, b)
-  must(done, result, code)
-  return result
-end
-
 local function correct_all(state, prefix, before)
   local after, moved = prefix, 0
   while after do
-    local result = run(state, correct_some, after, before)
+    local result = Edit.run(state, correct_some, after, before)
     after, moved = result.after, moved + result.moved
     if after and state.scheduler:can_yield() then state.scheduler:sleep(1) end
   end
@@ -67,7 +58,7 @@ local function correct_all(state, prefix, before)
 end
 
 --- Declares that no task was written after this time.
----@param edit sediment.queue.state.edit
+---@param edit sediment.queue.edit
 function clock.begin(edit)
   edit:set_count("latest_ms", math.max(1, edit.now))
   edit:set_count("before_gap_ms", 0)
@@ -86,11 +77,11 @@ end
 ---@param state sediment.queue.state
 ---@return boolean
 function clock.correct(state)
-  local counts = run(state, Edit.read_counts)
+  local counts = Edit.run(state, Edit.read_counts)
   if not clock.is_doubtful(counts, core.now(state.store)) then return false end
   local moved = correct_all(state, layout.TASKS, counts.before_gap_ms)
     + correct_all(state, layout.DELAYED, counts.before_gap_ms)
-  run(state, clock.begin)
+  Edit.run(state, clock.begin)
   if moved > 0 then state:warn(CORRECTED:format(moved)) end
   return moved > 0
 end

@@ -13,8 +13,6 @@ local LEAST_SUPERSEDED = 16 * 1024
 local STALL_MS = 1000 -- Nothing announces free space.
 local SHORT = "the disk is full, so no new record is taken until the pending tasks are finished"
 
-local function is_closed(state) return state.life.closed or state.table.closed end
-
 -- Tasks could not be finished if their copies left no room to move and compact them.
 local function is_short(state)
   local room, is_full = core.disk_room(state.store)
@@ -28,28 +26,25 @@ end
 ---@param state sediment.queue.state
 function disk.check(state)
   state.until_measure = CHECK_BYTES
-  if is_closed(state) then return end
+  if state:is_closed() then return end
   local was_short, dirty = is_short(state)
   if was_short and state.is_stalled and dirty >= LEAST_SUPERSEDED then
     space.shrink(state.table)
   else
     space.limit(state.store, state.table, MOST_SUPERSEDED)
   end
-  if is_closed(state) then return end
+  if state:is_closed() then return end
   state.is_short, state.is_stalled = is_short(state), false
   state.most_bytes = math.min(layout.TASK_BYTES, space.commit_bytes(state.store))
   state.until_measure = math.min(CHECK_BYTES, state.most_bytes)
 end
 
 local function has_ready_record(state, now)
-  if (layout.due_of(layout.DELAYED, (state.table:ceiling(layout.DELAYED))) or math.huge) <= now then
-    return true
-  end
+  local due = layout.due_of(layout.DELAYED, (state.table:ceiling(layout.DELAYED)))
+  if due and due <= now then return true end
   for _, reader in ipairs(state.readers) do
-    local cursor = layout.decode_cursor(state.table:get(reader.key), state.id)
-    if (cursor and cursor.offset or 0) < (reader.topic:latest(reader.partition) or 0) then
-      return true
-    end
+    local log_end = reader.topic:latest(reader.partition) or 0
+    if (state:cursor_offset(reader.partition) or 0) < log_end then return true end
   end
   return false
 end
@@ -57,7 +52,7 @@ end
 --- Call when a claim has taken no new record for want of space. Returns the failure, unless there
 --- is none to take.
 ---@param state sediment.queue.state
----@param claim sediment.queue.take.claim
+---@param claim sediment.queue.claim
 ---@return string? message
 function disk.stall(state, claim)
   state.is_stalled, state.until_measure = true, 0

@@ -1,5 +1,5 @@
 -- One transaction on a queue's state. Every move of a record is one, so a record is always in one
--- place: at or after the cursor, in one task, or finished. Failures are raised as error objects.
+-- place: at or after the cursor, in one task, or finished.
 local check = require "sediment.base.check"
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
@@ -9,7 +9,7 @@ local transient = require "sediment.base.transient"
 
 local KEY_BYTES = 200 -- A task also writes its key twice, and a cursor.
 
----@class sediment.queue.state.edit
+---@class sediment.queue.edit
 ---@field state sediment.queue.state
 ---@field table any
 ---@field tx sediment.transaction
@@ -66,8 +66,9 @@ end
 ---@param key string
 ---@param value? string
 function Edit:set(key, value)
-  local step = (value and 1 or 0) - (self.tx:get(self.table, key) and 1 or 0)
-  if step ~= 0 then self:count("others", step) end
+  local exists = self.tx:get(self.table, key) ~= nil
+  if value and not exists then self:count("others", 1) end
+  if exists and not value then self:count("others", -1) end
   self.state.until_measure = self.state.until_measure - KEY_BYTES
   if value then self.tx:put(self.table, key, value) else self.tx:delete(self.table, key) end
 end
@@ -161,7 +162,7 @@ end
 local function new_edit(state)
   local edit = setmetatable({ state = state, table = state.table }, Edit) ---@type any
   function edit.body(tx)
-    if edit.tx then state:give_way() end
+    if edit.tx then state:back_off() end
     edit.tx, edit.now, edit.bytes = tx, core.now(state.store), 0
     edit.counts, edit.has_own_counts, edit.warnings = false, false, false
     edit.result = edit.f(edit, edit.a, edit.b) or false
@@ -171,28 +172,41 @@ local function new_edit(state)
   return edit
 end
 
---- Runs `f(edit, a, b)` as a transaction, and returns true and its result.
+local function failure_of(state, raised)
+  if state:is_closed() then return nil, state.CLOSED, "closed" end
+  -- Raising would drop a task that the caller has taken, or that it is finishing.
+  if transient.is_out_of_memory(raised) then return transient.fail(raised, "io") end
+  return errors.catch(error, raised, 0)
+end
+
+--- Runs `f(edit, a, b)` as a transaction. Returns true and its result, or nil, message, code: the
+--- callers that take and finish tasks decide by the code.
 ---@param state sediment.queue.state
 ---@param f function
 ---@return true?, any, string?
-function Edit.run(state, f, a, b)
+function Edit.try(state, f, a, b)
   local edit = state.spare_edit or new_edit(state)
   state.spare_edit, edit.tx, edit.f, edit.a, edit.b = false, false, f, a or false, b or false
   local ok, done, message, code, outcome = pcall(state.transaction, state.store, edit.body)
   local result, warnings = edit.result, edit.warnings
   state.spare_edit, edit.result, edit.a, edit.b = edit, false, false, false
-  if not ok and state.table.closed or not ok and state.life.closed then
-    return nil, "the queue was closed", "closed"
-  end
-  -- Raising would drop a task that the caller has taken, or that it is finishing.
-  if not ok and transient.is_out_of_memory(done) then return transient.fail(done, "io") end
-  if not ok then return errors.catch(error, done, 0) end
+  if not ok then return failure_of(state, done) end
   if not (done or outcome == "committed") then return nil, message, code end
   if not done then state:warn(message) end
   if warnings then
     for _, warning in ipairs(warnings) do state:warn(warning) end
   end
   return true, result
+end
+
+--- The same, but it returns only the result.
+---@param state sediment.queue.state
+---@param f function
+---@return any
+function Edit.run(state, f, a, b)
+  local done, result, code = Edit.try(state, f, a, b)
+  errors.must(done, result, code)
+  return result
 end
 
 return Edit

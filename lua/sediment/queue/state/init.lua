@@ -1,5 +1,5 @@
--- What the handles of one queue share in a process: its table, its readers and its place in the
--- group. Failures are raised as error objects.
+-- What the handles of one queue share in a process: its table, its readers and its membership in
+-- the group.
 local Reader = require "sediment.queue.state.reader"
 local Scheduler = require "sediment.scheduler"
 local bytes = require "sediment.base.bytes"
@@ -12,7 +12,7 @@ local transaction = require "sediment.local.transaction"
 local must = errors.must
 
 local OTHER = "topic '%s' exists, and is not the state of this queue; choose another group"
-local TURN_MS, REPEAT_MS = 1, 60000
+local BACK_OFF_MS, REPEAT_MS = 1, 60000
 
 ---@class sediment.queue.state
 ---@field store any
@@ -25,7 +25,7 @@ local TURN_MS, REPEAT_MS = 1, 60000
 ---@field table table the shared table of that topic
 ---@field topic? sediment.topic|false false while it is missing
 ---@field id string the topic's, in hexadecimal
----@field readers sediment.queue.state.reader[]
+---@field readers sediment.queue.reader[]
 ---@field config? table<string, any> the topic's
 ---@field config_version? number
 ---@field has_expiry? boolean
@@ -33,11 +33,10 @@ local TURN_MS, REPEAT_MS = 1, 60000
 ---@field has_renewals? boolean one was logged
 ---@field counts? table<string, integer> the last that were decoded
 ---@field counts_text? string
----@field turn integer which partition is read first
+---@field rotation integer which partition is read first
 ---@field has_moved? boolean a cursor may be ahead of the group's commit
 ---@field committed_ms number
----@field last_checked? string see expiry.lua
----@field until_check number how many deadlines may be added before old ones are checked
+---@field unmarked_index? sediment.unmarked_index see take/old_expiries.lua
 ---@field full_ms number when it was last logged that max_pending is reached
 ---@field until_measure number bytes that it may write before disk.lua checks
 ---@field most_bytes number that one transaction moves
@@ -51,7 +50,7 @@ local TURN_MS, REPEAT_MS = 1, 60000
 ---@field spare_claim? any
 ---@field nonce string
 ---@field serial integer
-local State = {}
+local State = { CLOSED = "the queue was closed" }
 State.__index = State
 
 --- Opens the state of an existing queue, also in a read-only store.
@@ -66,11 +65,22 @@ function State.open(store, topic, group, scheduler)
   rawset(own, "is_queue", true)
   return setmetatable({
     store = store, life = life, scheduler = Scheduler.of(life), transaction = transaction,
-    topic_name = topic, group = group, name = name, readers = {}, turn = 0, users = 0,
+    topic_name = topic, group = group, name = name, readers = {}, rotation = 0, users = 0,
     table = own, nonce = core.random_id():sub(1, 10), serial = 0, committed_ms = -math.huge,
-    full_ms = -math.huge, warned_ms = 0, until_check = 0, until_measure = 0,
+    full_ms = -math.huge, warned_ms = 0, until_measure = 0,
     most_bytes = layout.TASK_BYTES,
   }, State)
+end
+
+--- Whether it or its store was closed, which may happen wherever a call yields.
+---@return boolean
+function State:is_closed() return self.life.closed or self.table.closed end
+
+--- Returns nil if a partition has no cursor yet.
+---@param p integer
+---@return integer?
+function State:cursor_offset(p)
+  return layout.cursor_offset(self.table:get(layout.cursor_key(p)), self.id)
 end
 
 --- Checks the value of the identity's key. Returns nil if the state is still empty.
@@ -79,7 +89,7 @@ end
 function State:identity(text)
   local found = layout.decode_identity(text)
   if found and found.topic == self.topic_name and found.group == self.group then return found end
-  if self.table:count() > 0 then errors.fail("exists", OTHER:format(self.name)) end
+  if self.table:count() > 0 then errors.fail("exists", OTHER, self.name) end
 end
 
 --- A key that no other task has had. The arguments are as for layout.task_key.
@@ -117,9 +127,9 @@ function State:warn(message)
 end
 
 --- Call after a conflict. All takes write one cursor, so workers are faster in turns than together.
-function State:give_way()
-  if self.scheduler:can_yield() then return self.scheduler:sleep(TURN_MS) end
-  if not self.life.scheduler then core.sleep_ms(TURN_MS) end
+function State:back_off()
+  if self.scheduler:can_yield() then return self.scheduler:sleep(BACK_OFF_MS) end
+  if not self.life.scheduler then core.sleep_ms(BACK_OFF_MS) end
 end
 
 local function close_readers(self)
@@ -127,30 +137,33 @@ local function close_readers(self)
   self.readers = {}
 end
 
+local function open_topic(self)
+  close_readers(self)
+  self.topic, self.config_version, self.unmarked_index = false, nil, nil
+  local topic = must(self.store:topic(self.topic_name))
+  self.topic, self.id = topic, bytes.hex(core.topic_id(topic))
+  return must(topic:partitions())
+end
+
+local function count_partitions(self)
+  if not self.topic then return open_topic(self) end
+  local count, message, code = self.topic:partitions()
+  if code == "unknown_topic" then return open_topic(self) end
+  return must(count, message, code)
+end
+
 --- Follows a topic that was recreated, has gained partitions or has other configs. Returns whether
 --- the configs may have changed.
----@return boolean?, string?, string?
+---@return boolean
 function State:refresh()
-  local count, message, code
-  if self.topic then count, message, code = self.topic:partitions() end
-  if not self.topic or code == "unknown_topic" then
-    close_readers(self)
-    local topic
-    topic, message, code = self.store:topic(self.topic_name)
-    self.topic, self.config_version = topic or false, nil
-    if not topic then return nil, message, code end
-    self.id = bytes.hex(core.topic_id(topic))
-    count, message, code = topic:partitions()
-  end
-  if not count then return nil, message, code end
+  local count = count_partitions(self)
   local topic = self.topic --[[@as sediment.topic]]
   for p = #self.readers, count - 1 do
     self.readers[p + 1] = Reader.new(topic, self.topic_name, p)
   end
   local version = core.config_version(topic)
   if version == self.config_version then return false end
-  self.config, message, code = topic:config()
-  if not self.config then return nil, message, code end
+  self.config = must(topic:config())
   self.has_expiry, self.config_version = self.config["key.expiry"], version
   self.most_ahead_ms = math.max(self.config["message.timestamp.after.max.ms"], layout.CLOCK_MS)
   return true

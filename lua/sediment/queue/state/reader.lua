@@ -1,6 +1,7 @@
 -- Reads a partition ahead of a queue's cursor. Opening a reader costs more than a take, and a
 -- transaction may run again, so records stay here until the cursor has passed them.
 local core = require "sediment.core"
+local errors = require "sediment.base.errors"
 local layout = require "sediment.queue.state.layout"
 local record_tables = require "sediment.consumer.record_tables"
 
@@ -8,7 +9,7 @@ local AHEAD, AHEAD_BYTES = 128, 32 * 1024
 local FAR = 256 -- Opening another reader is cheaper than reading past this many records.
 local MOST_OPEN = 64 -- Each reader may hold a descriptor.
 
----@class sediment.queue.state.reader
+---@class sediment.queue.reader
 ---@field topic sediment.topic
 ---@field name string
 ---@field partition integer
@@ -27,7 +28,7 @@ Reader.__index = Reader
 ---@param topic sediment.topic
 ---@param name string
 ---@param p integer
----@return sediment.queue.state.reader
+---@return sediment.queue.reader
 function Reader.new(topic, name, p)
   return setmetatable({
     topic = topic, name = name, partition = p, key = layout.cursor_key(p), from = -1,
@@ -72,12 +73,14 @@ local function fill(self)
     record_tables.fill(core.fill, self.handle, list, AHEAD, AHEAD_BYTES, self.name, self.partition)
   if added > 0 or not message then self.position = self.handle:position() end
   while list[self.first] and list[self.first].offset < self.from do self.first = self.first + 1 end
-  if message and code ~= "would_block" or self.partition >= MOST_OPEN then self:close() end
+  local has_failed = message and code ~= "would_block"
+  if has_failed or self.partition >= MOST_OPEN then self:close() end
   if added == 0 and message then return nil, message, code end
   return added > 0
 end
 
---- Returns the record that many places after the cursor's, or just nil at the log end.
+--- Returns the record that many after the cursor's, or just nil at the log end. It returns a
+--- failure, since a take continues with the other partitions.
 ---@param index integer
 ---@return table? record, string? message, string? code
 function Reader:peek(index)
@@ -97,18 +100,18 @@ function Reader:record_at(offset, or_later)
   other:seek(offset, 0)
   local record = other:peek(0)
   other:close()
-  return record and (or_later or record.offset == offset) and record or nil
+  if record and record.offset ~= offset and not or_later then return nil end
+  return record
 end
 
 --- Returns the offset after the corrupt records at which `peek` has failed.
----@return integer? offset, string? message, string? code
+---@return integer offset
 function Reader:end_of_corruption()
-  local handle, message, code = core.reader(self.topic, self.partition, self.position, false)
-  if not handle then return nil, message, code end
-  local from, to, why = self.position, self.position, nil ---@type any, any, any
-  if select(3, handle:next()) == "corrupt" then from, to, why = handle:skip() end
+  local handle = errors.must(core.reader(self.topic, self.partition, self.position, false))
+  local from, to, code = self.position, self.position, nil ---@type any, any, any
+  if select(3, handle:next()) == "corrupt" then from, to, code = handle:skip() end
   handle:close()
-  if not from then return nil, to, why end
+  errors.must(from, to, code)
   return to
 end
 

@@ -1,5 +1,5 @@
 -- Chooses and leases the records of one task: due retries first, then delayed records that are due,
--- then new ones. Failures are raised as error objects.
+-- then new ones.
 local backlog = require "sediment.queue.take.backlog"
 local dead_letters = require "sediment.queue.dead_letters"
 local layout = require "sediment.queue.state.layout"
@@ -7,7 +7,7 @@ local layout = require "sediment.queue.state.layout"
 local LEASE_EXPIRED = "the lease of attempt %d expired; its worker has crashed or was too slow"
 local ENTRY_BYTES = 100 -- Each entry also costs its key.
 
----@class sediment.queue.take.claim
+---@class sediment.queue.claim
 ---@field options sediment.queue.options
 ---@field now integer
 ---@field max integer
@@ -18,13 +18,14 @@ local ENTRY_BYTES = 100 -- Each entry also costs its key.
 ---@field is_suspect boolean it may have crashed its last worker, and nothing joins it
 ---@field has_suspect boolean such a task is next, and was left
 ---@field has_more boolean the transaction was full, so another may find records
+---@field awaits_old_expiries boolean it has stopped at a tombstone that may be an old expiry
 ---@field is_blocked boolean it takes no new records now, so appends do not matter
 ---@field due number when a task or a delayed record can next be taken
 ---@field message string|false why a partition cannot be read
 ---@field code string|false
 ---@field token string|false the key of the lease
 ---@field text? string|false its value
----@field buried? integer the count of that name
+---@field dead_letters? integer the count of that name
 ---@field deadline? integer
 
 ---@class sediment.queue.request
@@ -32,12 +33,14 @@ local ENTRY_BYTES = 100 -- Each entry also costs its key.
 ---@field takes_suspect boolean
 ---@field prefers_new? boolean retries come last
 
+-- The last attempt has one record, so that only the one that fails becomes a dead letter.
 local function size_at(claim, attempt, max)
-  return attempt >= claim.options.attempts and 1 or max
+  if attempt >= claim.options.attempts then return 1 end
+  return max
 end
 
 -- The records that do not fit stay due, in tasks that will.
-local function adopt(edit, claim, key, records, due, attempts, kind)
+local function add_records(edit, claim, key, records, due, attempts, kind)
   local live = {}
   edit:delete(key)
   for _, record in ipairs(records) do
@@ -56,47 +59,70 @@ end
 local function restored_key(key, now)
   local granted_ms, due = layout.first_times(key)
   if not (granted_ms and due) then return nil end
-  return granted_ms <= now and now < due and layout.with_due(key, due)
+  if now < granted_ms or now >= due then return nil end
+  return layout.with_due(key, due)
+end
+
+-- Returns false, and notes that there is more, if the transaction is full.
+local function admit(edit, claim, bytes)
+  claim.has_more = not edit:admits(bytes)
+  return not claim.has_more
+end
+
+local function add_dead_letter(edit, claim, key, records, attempts)
+  local reason = LEASE_EXPIRED:format(attempts)
+  edit:delete(key)
+  dead_letters.add(edit, claim.options.dead_letter, records, reason)
+  dead_letters.warn(edit, records[1], reason)
+end
+
+-- The first worker finds a task that it has handed over by its value, so that stays as it is.
+local function can_join(claim, records, attempts, kind)
+  if kind == layout.HANDED_OVER or attempts + 1 ~= claim.attempt then return false end
+  return #claim.records + #records <= claim.max
+end
+
+-- After two crashes in a row, or one before the last attempt, it is a task of its own.
+local function is_suspect_task(claim, attempts, kind)
+  if kind == layout.LEASED_AGAIN then return true end
+  return kind == layout.LEASED and attempts + 1 >= claim.options.attempts
 end
 
 -- Returns false if the claim takes no more entries.
 local function take_entry(edit, claim, request, key, due, text)
   local restored = restored_key(key, edit.now)
   if restored then
-    claim.has_more = not edit:admits(#text)
-    if not claim.has_more then edit:move(key, restored, text) end
-    return not claim.has_more
+    if not admit(edit, claim, #text) then return false end
+    edit:move(key, restored, text)
+    return true
   end
-  local options, attempts, kind = claim.options, layout.attempts_of(key)
+
+  local attempts, kind = layout.attempts_of(key)
   local records = layout.decode_task(text, edit.state.topic_name)
+  local bytes = #text + ENTRY_BYTES * #records
   local has_crashed = kind == layout.LEASED or kind == layout.LEASED_AGAIN
-  local is_dead = has_crashed and attempts >= options.attempts and not records[2]
-  -- After two crashes in a row, or one before the last attempt, it is a task of its own.
-  local is_suspect = has_crashed and not is_dead
-    and (kind == layout.LEASED_AGAIN or attempts + 1 >= options.attempts)
-  -- The first worker finds a task that it has handed over by its value, so that stays as it is.
-  local may_grow = kind ~= layout.HANDED_OVER
-  local joins = may_grow and attempts + 1 == claim.attempt
-    and #claim.records + #records <= claim.max
-  if claim.records[1] and not is_dead and (is_suspect or not joins) then return false end
+  if has_crashed and attempts >= claim.options.attempts and #records == 1 then
+    if not admit(edit, claim, bytes) then return false end
+    add_dead_letter(edit, claim, key, records, attempts)
+    return true
+  end
+
+  local is_suspect = is_suspect_task(claim, attempts, kind)
+  if claim.records[1] and is_suspect then return false end
+  if claim.records[1] and not can_join(claim, records, attempts, kind) then return false end
   if is_suspect and not request.takes_suspect then
     claim.has_suspect, claim.is_blocked = true, true
     return false
   end
-  claim.has_more = not edit:admits(#text + ENTRY_BYTES * #records)
-  if claim.has_more then return false end
-  if is_dead then
-    local record, reason = records[1], LEASE_EXPIRED:format(attempts)
-    edit:delete(key)
-    dead_letters.add(edit, options.dead_letter, records, reason)
-    dead_letters.warn(edit, record, reason)
-    return true
-  end
+  if not admit(edit, claim, bytes) then return false end
+
   claim.attempt, claim.max = attempts + 1, size_at(claim, attempts + 1, request.max)
-  adopt(edit, claim, key, records, due, attempts, kind)
-  if has_crashed and claim.records[1] then claim.kind = layout.LEASED_AGAIN end
-  claim.is_suspect = is_suspect and claim.records[1] ~= nil
-  return not claim.records[1] or may_grow and not claim.is_suspect and #claim.records < claim.max
+  add_records(edit, claim, key, records, due, attempts, kind)
+  if not claim.records[1] then return true end -- They have all expired.
+  if has_crashed then claim.kind = layout.LEASED_AGAIN end
+  claim.is_suspect = is_suspect
+  if is_suspect or kind == layout.HANDED_OVER then return false end
+  return #claim.records < claim.max
 end
 
 local function take_due(edit, claim, request, prefix)
@@ -125,6 +151,8 @@ local function is_full(edit, claim, counts)
   return room <= 0
 end
 
+local function has_room(claim) return not claim.has_more and #claim.records < claim.max end
+
 local function take_new(edit, claim, request, counts)
   local state = edit.state
   claim.is_full = is_full(edit, claim, counts)
@@ -133,42 +161,63 @@ local function take_new(edit, claim, request, counts)
   claim.attempt, claim.max = 1, size_at(claim, 1, request.max)
   if counts.delayed > 0 then take_due(edit, claim, request, layout.DELAYED) end
   local readers = state.readers
-  state.turn = state.turn + 1
-  if readers[1] and not readers[2] and not claim.has_more and #claim.records < claim.max then
+  state.rotation = state.rotation + 1
+  if #readers == 1 and has_room(claim) then -- A loop would split LuaJIT's trace.
     backlog.take(edit, claim, readers[1])
     return
   end
   for i = 1, #readers do
-    if claim.has_more or #claim.records >= claim.max then return end
-    backlog.take(edit, claim, readers[(state.turn + i) % #readers + 1])
+    if not has_room(claim) then return end
+    backlog.take(edit, claim, readers[(state.rotation + i) % #readers + 1])
   end
 end
 
----@param edit sediment.queue.state.edit
+-- A state reuses its claim, which saves a large table for each take.
+local function new_claim(edit, options, request)
+  local claim = edit.state.spare_claim or {}
+  edit.state.spare_claim = false
+  claim.options, claim.now, claim.max, claim.records = options, edit.now, request.max, {}
+  claim.attempt, claim.kind, claim.due = 1, layout.LEASED, math.huge
+  claim.token, claim.message, claim.code = false, false, false
+  claim.is_full, claim.is_blocked, claim.has_more = false, false, false
+  claim.is_suspect, claim.has_suspect, claim.awaits_old_expiries = false, false, false
+  return claim
+end
+
+local function is_decided(claim) return claim.records[1] ~= nil or claim.has_more end
+
+local function choose(edit, claim, request, counts)
+  if request.prefers_new then
+    take_new(edit, claim, request, counts)
+    if not is_decided(claim) then take_due(edit, claim, request, layout.TASKS) end
+    return
+  end
+  take_due(edit, claim, request, layout.TASKS)
+  if not (is_decided(claim) or claim.is_blocked) then take_new(edit, claim, request, counts) end
+end
+
+local function put_lease(edit, claim, request, counts)
+  local options, records = claim.options, claim.records
+  -- `sediment plan` sizes the state by the largest options that workers have used.
+  local most = options.max_pending
+  if most > counts.max_pending then edit:set_count("max_pending", most) end
+  if request.max > counts.max then edit:set_count("max", request.max) end
+  claim.deadline = edit.now + options.lease_ms
+  claim.text, claim.dead_letters = layout.encode_task(records, edit.now), counts.dead_letters
+  claim.token =
+    edit:put_task(claim.deadline, claim.attempt, claim.kind, records[1].offset, claim.text)
+end
+
+---@param edit sediment.queue.edit
 ---@param options sediment.queue.options
 ---@param request sediment.queue.request
----@return sediment.queue.take.claim
+---@return sediment.queue.claim
 return function(edit, options, request)
-  local records, counts = {}, edit:read_counts()
-  local claim = edit.state.spare_claim or {}
-  edit.state.spare_claim, claim.token, claim.message, claim.code = false, false, false, false
-  claim.options, claim.max, claim.records, claim.attempt = options, request.max, records, 1
-  claim.now, claim.kind, claim.is_full, claim.has_suspect = edit.now, layout.LEASED, false, false
-  claim.is_suspect, claim.has_more, claim.is_blocked, claim.due = false, false, false, math.huge
-  if request.prefers_new then take_new(edit, claim, request, counts) end
-  if not (records[1] or claim.has_more) then take_due(edit, claim, request, layout.TASKS) end
-  if not (request.prefers_new or records[1] or claim.has_more or claim.is_blocked) then
-    take_new(edit, claim, request, counts)
-  end
-  if records[1] then
-    -- `sediment plan` sizes the state by the largest options that workers have used.
-    local most = options.max_pending
-    if most > counts.max_pending then edit:set_count("max_pending", most) end
-    if request.max > counts.max then edit:set_count("max", request.max) end
-    claim.deadline = edit.now + options.lease_ms
-    claim.text, claim.buried = layout.encode_task(records, edit.now), counts.buried
-    claim.token =
-      edit:put_task(claim.deadline, claim.attempt, claim.kind, records[1].offset, claim.text)
+  local counts = edit:read_counts()
+  local claim = new_claim(edit, options, request)
+  choose(edit, claim, request, counts)
+  if claim.records[1] then
+    put_lease(edit, claim, request, counts)
   elseif edit.bytes > 0 and not claim.message then
     claim.has_more = true -- What it has moved changes what is due, and how much is pending.
   end

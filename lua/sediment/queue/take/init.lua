@@ -1,4 +1,4 @@
--- Takes a task, and waits for one.
+-- Takes a task, and waits for one. These functions return their failures, as queue:take does.
 local Edit = require "sediment.queue.state.edit"
 local choose = require "sediment.queue.take.claim"
 local clock = require "sediment.queue.state.clock"
@@ -8,6 +8,7 @@ local errors = require "sediment.base.errors"
 local group = require "sediment.queue.group"
 local layout = require "sediment.queue.state.layout"
 local lease = require "sediment.queue.lease"
+local old_expiries = require "sediment.queue.take.old_expiries"
 local remote = require "sediment.local.remote"
 local waits = require "sediment.local.waits"
 
@@ -31,35 +32,42 @@ end
 local function correct_times(state, claim)
   local has_moved, message = errors.catch(clock.correct, state)
   if message then state:warn(message) end
-  claim.has_more = claim.has_more or has_moved or false
+  if has_moved then claim.has_more = true end
 end
 
+-- Returns why `max_pending` or a full disk keeps the claim from new records, if that is a failure.
+local function report_full(state, options, claim)
+  if state.is_short then return disk.stall(state, claim) end
+  if math.abs(claim.now - state.full_ms) < FULL_MS then return nil end
+  state.full_ms = claim.now
+  state:warn(FULL:format(options.max_pending))
+end
+
+-- A failure of the topic does not keep the tasks in the state from being taken.
 local function claim_once(state, options, request)
   if state.until_measure <= 0 then
     disk.check(state)
-    if state.life.closed or state.table.closed then return nil, "the queue was closed", "closed" end
+    if state:is_closed() then return nil, state.CLOSED, "closed" end
   end
-  local has_changed, message, code = state:refresh()
+  local has_changed, message, code = errors.catch(state.refresh, state)
   if has_changed then restore_hold(state) end
-  local done, claim, why = Edit.run(state, choose, options, request)
+  local done, claim, why = Edit.try(state, choose, options, request)
   if not done then return nil, claim, why end
-  message, code = message or claim.message, code or claim.code or nil
-  if claim.is_full and state.is_short then
-    local why_not = disk.stall(state, claim)
-    if why_not then message, code = why_not, "disk_full" end
-  elseif claim.is_full and math.abs(claim.now - state.full_ms) >= FULL_MS then
-    state.full_ms = claim.now
-    state:warn(FULL:format(options.max_pending))
+
+  if not message then message, code = claim.message, claim.code end
+  local stall = claim.is_full and report_full(state, options, claim)
+  if stall then message, code = stall, "disk_full" end
+  if claim.awaits_old_expiries and not claim.token then
+    local _, failure, its_code = errors.catch(old_expiries.read_more, state)
+    if failure then return nil, failure, its_code end
   end
-  if claim.token then
-    if message and code ~= "would_block" then state:warn(message) end
-  elseif message and not claim.has_more then
-    return nil, message, code
-  end
+  if not message then return claim end
+  if not (claim.token or claim.has_more) then return nil, message, code end
+  if claim.token and code ~= "would_block" then state:warn(message) end
   return claim
 end
 
---- One transaction. Returns a task, or false and what the next try should wait for.
+--- One transaction. Returns a task; or false and what the next try should wait for; or a failure.
 ---@param state sediment.queue.state
 ---@param options sediment.queue.options
 ---@param request sediment.queue.request
@@ -72,10 +80,11 @@ function take.once(state, options, request)
   -- Retention can then free some space.
   if code == "disk_full" and not state.life.closed then group.commit(state) end
   if not claim then return nil, message, code end
+
   if clock.is_doubtful(state.counts, claim.now) then correct_times(state, claim) end
-  local is_due = math.abs(claim.now - state.committed_ms) >= group.COMMIT_MS
-  if state.has_moved and (is_due or state.until_check < 0) then group.commit(state) end
-  if state.life.closed or state.table.closed then return nil, "the queue was closed", "closed" end
+  local is_commit_due = math.abs(claim.now - state.committed_ms) >= group.COMMIT_MS
+  if is_commit_due then group.commit(state) end
+  if state:is_closed() then return nil, state.CLOSED, "closed" end
   if not claim.token then return false, claim end
   local task = lease.new_task(state, claim)
   state.spare_claim, claim.records, claim.text = claim, false, false
@@ -99,7 +108,7 @@ end
 --- `owner` is closed or interrupted. The next try reports any failure.
 ---@param state sediment.queue.state
 ---@param ends any[]
----@param claim sediment.queue.take.claim of the last try
+---@param claim sediment.queue.claim of the last try
 ---@param timeout_ms number
 ---@param owner table as for waits.any
 ---@return any
@@ -116,8 +125,8 @@ function take.wait(state, ends, claim, timeout_ms, owner)
   if claim.is_blocked then ends = { ends[1], ends[2], ends[3] } end
   return (waits.any(scheduler, ends, math.max(0, timeout_ms), owner, function()
     local now = core.now(store)
-    return now >= due or now < began - layout.CLOCK_MS
-      or topic and topic:partitions() ~= count or false
+    if now >= due or now < began - layout.CLOCK_MS then return true end
+    return topic and topic:partitions() ~= count or false
   end))
 end
 
@@ -138,9 +147,10 @@ function take.task(state, options, request, timeout_ms, owner)
       group.commit(state) -- The program may not call again for a long time.
       return nil
     end
-    local is_over = (ends or claim.has_more)
-      and take.wait(state, ends or {}, claim, left, owner) == "over"
-    if owner.closed or state.life.closed then return nil, "the queue was closed", "closed" end
+    -- The first try had no ends, so only a second one shows that there is nothing to take.
+    local may_wait = ends or claim.has_more
+    local is_over = may_wait and take.wait(state, ends or {}, claim, left, owner) == "over"
+    if owner.closed or state.life.closed then return nil, state.CLOSED, "closed" end
     if is_over then return nil end
     ends = take.ends(state)
     task, claim, code = take.once(state, options, request)

@@ -6,7 +6,7 @@ local transient = require "sediment.base.transient"
 
 local LONGEST_DELAY_MS = 5000
 
----@class sediment.queue.work.outage
+---@class sediment.queue.outage
 ---@field retry sediment.retry
 ---@field store any
 ---@field failed_ms? integer when a task or its result last failed, by the store's clock
@@ -16,7 +16,7 @@ local Outage = {}
 Outage.__index = Outage
 
 ---@param state sediment.queue.state
----@return sediment.queue.work.outage
+---@return sediment.queue.outage
 function Outage.new(state)
   local retry = Retry.new("queue", function(message) state:warn(message) end, state.store)
   return setmetatable({ retry = retry, store = state.store, pause_ms = 0 }, Outage)

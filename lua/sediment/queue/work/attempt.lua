@@ -1,0 +1,119 @@
+-- One attempt of queue:work at a task: calling the function, and writing its outcome.
+local Scheduler = require "sediment.scheduler"
+local core = require "sediment.core"
+local errors = require "sediment.base.errors"
+local failure_text = require "sediment.queue.failure_text"
+local late_ack = require "sediment.queue.work.late_ack"
+local lease = require "sediment.queue.lease"
+local transient = require "sediment.base.transient"
+local unchecked_errors = require "sediment.transaction.unchecked_errors"
+
+local attempt = {}
+
+local LOG_INTERVAL_MS = 1000 -- An outage fails many tasks.
+local LOST_LEASE = "a task has outlasted its lease, and another worker has it; raise lease_ms"
+local FAILED = "attempt %d of %s-%d@%d has failed: %s"
+local POSTPONED = "%s-%d@%d has failed: %s"
+local UNCHECKED = "a transaction failed: %s; return true if the function has handled that"
+local GAVE_UP = "the function has lost its lease; return true if it has finished the task"
+local UNFINISHED = "the store was closed before the task was acknowledged"
+
+-- Returns whether the function has succeeded, or false and why not.
+local function call(work, task)
+  local unchecked, ok, result, message = unchecked_errors.call(work.f, task)
+  if not ok then return false, result end
+  if task.lease.is_finished then return true end
+  if not result and message ~= nil then return false, message end
+  if result == false then return false, "the function returned false" end
+  if task.lease.failure then return false, task.lease.failure end
+  if result then return true end
+
+  -- The failed transaction may not have reached its `tx:ack`.
+  if unchecked then return false, UNCHECKED:format(unchecked) end
+  -- The function may have returned early because its `extend` was fenced.
+  if task.lease.has_seen_fence then return false, GAVE_UP end
+  return true
+end
+
+--- Calls the function. Returns whether it has succeeded, or false and its failure.
+---@param work sediment.queue.work
+---@param task sediment.task
+---@return boolean ok, any failure
+function attempt.call(work, task)
+  local since = transient.checkpoint()
+  local ok, failure = call(work, task)
+  if not ok then task.lease.has_transient_failure = transient.is(failure, since) end
+  return ok, failure
+end
+
+--- Gives the task back without using up its attempt.
+---@param work sediment.queue.work
+---@param task sediment.task
+---@return true?, string?, string?
+function attempt.release(work, task)
+  work.tasks[task] = nil
+  if work.life.closed then return true end
+  lease.refund(task)
+  return lease.retry(task.lease, 0, "")
+end
+
+-- A transient failure is not the task's fault, so it uses up no attempt. The worker pauses too,
+-- because the next task would probably fail as well, perhaps after it has sent a message.
+local function postpone(work, task, failure)
+  local own = task.lease
+  local message =
+    POSTPONED:format(work.state.topic_name, own.partition, own.offset, failure_text.brief(failure))
+  local pause_ms, delay_ms = work.outage:fail_task(message)
+  work.paused_ms = core.monotonic_ms() + pause_ms
+  lease.refund(task)
+  return lease.retry(own, delay_ms, "")
+end
+
+local function retry(work, task, failure)
+  local own = task.lease
+  if own.has_transient_failure then return postpone(work, task, failure) end
+
+  local now = core.monotonic_ms()
+  if now - work.logged_ms >= LOG_INTERVAL_MS then
+    work.logged_ms = now
+    work.state:warn(FAILED:format(task.attempt, work.state.topic_name, own.partition, own.offset,
+      failure_text.brief(failure)))
+  end
+  local is_background = work.scheduler ~= Scheduler.blocking
+  if is_background and work:is_over() then return attempt.release(work, task) end
+  return lease.retry(own, nil, failure_text.full(failure))
+end
+
+-- A task that its own function has finished, or that was handed over, is not lost.
+local function report_fence(work, task)
+  if task.lease.is_finished or work:is_over() then return end
+  if task.deadline <= core.now(work.state.store) then work.state:warn(LOST_LEASE) end
+end
+
+--- Acknowledges or retries the task. After a failure, call it again with the same arguments.
+---@param work sediment.queue.work
+---@param task sediment.task
+---@param ok boolean with `failure`: the results of `call`
+---@param failure any
+---@return true?, string?, string?
+function attempt.write_outcome(work, task, ok, failure)
+  local is_finished = task.lease.is_finished
+  if is_finished and ok then return true end
+  if work.life.closed then
+    if is_finished then return true end
+    return nil, UNFINISHED, "closed"
+  end
+
+  local done, message, code
+  if ok then
+    done, message, code = lease.ack(task.lease)
+  else
+    done, message, code = retry(work, task, failure)
+  end
+  if code ~= "fenced" then return done, message, code end
+  report_fence(work, task)
+  if not ok then return true end
+  return errors.catch(late_ack, task.lease)
+end
+
+return attempt
