@@ -168,7 +168,6 @@ void sdml_restore_table_type(lua_State *L, sdm_saved_type type); /* of the table
 
 /* ---- run/, bulk/: each adds its functions to the table on top ---- */
 void sdml_add_checkpoints(lua_State *L);
-void sdml_add_json(lua_State *L);
 void sdml_add_json_text(lua_State *L);
 void sdml_add_decoder(lua_State *L);
 void sdml_add_json_read(lua_State *L);

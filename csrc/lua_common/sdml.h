@@ -142,8 +142,6 @@ int64_t sdml_due_after(lua_State *L, int arg, int index, int64_t now);
 int sdml_duration_ms(lua_State *L);
 void sdml_push_deadline(lua_State *L, int64_t deadline);                   /* nil for 0 */
 int sdml_ttl_ms(lua_State *L);                                             /* core.ttl_ms(ttl) -> milliseconds or nil, what is wrong or nil */
-/* core.only_ttl(options) -> the ttl if it is the only option, and a valid number's milliseconds */
-int sdml_only_ttl(lua_State *L);
 int sdml_deadline_in(lua_State *L);                                        /* core.deadline(headers) -> milliseconds or nil */
 void sdml_gathered_trim(sdml_gathered *t);                                 /* after a batch: much memory is not kept */
 void sdml_gathered_free(sdml_gathered *t);

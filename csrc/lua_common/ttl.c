@@ -90,21 +90,6 @@ int sdml_ttl_ms(lua_State *L) {
   return 2;
 }
 
-int sdml_only_ttl(lua_State *L) {
-  int64_t ms;
-  size_t size = 0;
-  lua_settop(L, 1);
-  if (!lua_istable(L, 1) || lua_getmetatable(L, 1)) return 0;
-  lua_pushnil(L);
-  if (!lua_next(L, 1) || lua_type(L, 2) != LUA_TSTRING) return 0;
-  const char *name = lua_tolstring(L, 2, &size);
-  lua_pushvalue(L, 2);
-  if (size != 3 || memcmp(name, "ttl", 3) != 0 || lua_next(L, 1)) return 0;
-  if (lua_type(L, 3) != LUA_TNUMBER || parse_ttl(L, 3, &ms) || ms == 0) return 1;
-  sdml_pushint(L, ms);
-  return 2;
-}
-
 int sdml_deadline_in(lua_State *L) {
   luaL_checktype(L, 1, LUA_TTABLE);
   for (int i = (int)lua_rawlen(L, 1); i > 0; i--) {

@@ -48,12 +48,21 @@ describe("the topic of a dict", function()
 
   it("causes a warning in store:kv, unless that names a format", function()
     assert(dict:set("k", 1) and store:kv("d", { format = "string" }))
-    for _, value in ipairs { "n:2:0:1", "n:1.0:2.0:3.0", "s:1e12:0x1:x" } do
+    for _, value in ipairs { "s:0:0:x", "n:2:0:1", "n:1.0:2.0:3.0", "s:1e12:0x1:x" } do
       assert(store:kv("other"):put("k", value) and store:kv "other")
     end
     assert.same({}, lines)
     assert(store:kv "d")
     assert.matches("topic 'd': it holds a shared dict", lines[1])
+  end)
+
+  it("is marked even if it is empty, and a later topic of its name is not", function()
+    assert.matches("holds a shared dict", (select(2, sediment("put", "k", "0"))))
+    assert(store:delete_topic "d" and store:kv("d"):put("k", "s:0:0:x") and store:kv "d")
+    assert.same({}, lines)
+    assert.equal("x", assert(Dict.new(store, "d")):get "k") -- as for a dict of an earlier release
+    assert(store:kv "d")
+    assert.matches("holds a shared dict", lines[1])
   end)
 
   it("causes a warning without a scheduler if retention can delete its keys", function()

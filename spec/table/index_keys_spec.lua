@@ -33,15 +33,13 @@ describe("an index key", function()
     return table.concat(keys, " ")
   end
 
-  it("differs as a number and as its text, which a lookup of either reports", function()
+  it("differs as a number and as its text", function()
     local state = open { a = "7", b = '"7"', c = "7.0", d = '"07"', e = "1.5", f = "true" }
     assert.same({ "d", "e", "f", "" },
       { found(state, "07"), found(state, 1.5), found(state, true), found(state, "true") })
     assert.same({ "", "", {} }, { found(state, 0 / 0), found(state, math.huge), lines })
     assert.equal("", found(state, "1.5"))
-    assert.matches("index 'of' was searched for a string.*as a number", lines[1])
     assert.same({ "a c", "a c", "b" }, { found(state, 7), found(state, 7.0), found(state, "7") })
-    assert.matches("index 'of' was searched for a number.*as a string", lines[2])
   end)
 
   it("keeps the digits of a JSON integer that Lua rounds, also through a snapshot", function()
@@ -55,11 +53,9 @@ describe("an index key", function()
     assert.same({}, lines)
   end)
 
-  it("that is rounded finds every id that rounds to it, with a warning", function()
+  it("that is rounded finds every id that rounds to it", function()
     local state = open { a = ID, b = NEXT_ID }
     assert.equal("a b", found(state, state:get("a").of))
-    assert.equal(1, #lines)
-    assert.matches("topic 't': index 'of'.*rounded", lines[1])
   end)
 
   it("can be in an array with holes, and is none if it is a null pointer", function()
@@ -111,16 +107,14 @@ describe("an index key", function()
     end
   end)
 
-  it("that is a table equals only itself, which a lookup in vain reports", function()
+  it("that is a table equals only itself", function()
     local state = open { a = '["PT","Porto"]' }
     assert.same({ "a", {} }, { found(state, state:get("a").of), lines })
     assert.equal("", found(state, { "PT", "Porto" }))
-    assert.matches("index 'of'.*identity", lines[1])
   end)
 
-  it("that is omitted finds nothing, with a warning", function()
+  it("that is omitted finds nothing", function()
     assert.equal(0, open { a = "1" }:count "of")
-    assert.matches("index 'of' was searched without an index key", lines[1])
   end)
 
   it("follows the same rules among a job's uncommitted writes", function()

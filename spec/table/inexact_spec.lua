@@ -15,7 +15,6 @@ for _, kind in ipairs { "kv", "table" } do
     local store, texts, state, lines
 
     before_each(function()
-      collectgarbage() -- The decimals of earlier cases would count.
       lines = {}
       local function log(line) lines[#lines + 1] = line end
       store = support.open(support.path(),
@@ -23,11 +22,7 @@ for _, kind in ipairs { "kv", "table" } do
       texts = assert(store:kv "t")
       state = assert(store[kind](store, "t", { format = "json" }))
     end)
-    after_each(function()
-      support.cleanup()
-      store, texts, state = nil, nil, nil
-      collectgarbage()
-    end)
+    after_each(support.cleanup)
 
     local function read(key, text)
       assert(texts:put(key, text) and state:update())
@@ -73,10 +68,6 @@ for _, kind in ipairs { "kv", "table" } do
       ["has a twin"] = { "[" .. LONG .. "," .. OTHER .. "]", shift },
       ["has a short twin"] = { "[100," .. NEAR_100 .. "]", function(list) list[2] = 3 end,
         "[100,3]" },
-      ["is in another table"] = { "[" .. LONG .. "]", function(list) return { n = list[1] } end },
-      ["is beyond 2^53"] = { "[123456789012345678901.5]", function(list) return { list[1] } end },
-      ["replaces its twin"] = { "[" .. LONG .. "]",
-        function(list) list[1] = read("other", "[" .. OTHER .. "]")[1] end },
     } do
       it("causes a warning if a long decimal " .. name, function()
         local text = edited(case[1], case[2])
@@ -84,6 +75,16 @@ for _, kind in ipairs { "kv", "table" } do
         assert_warning "decimal"
       end)
     end
+
+    it("is unaffected by the numbers that another table has read", function()
+      local other = assert(store:table("t", { format = "json" }))
+      assert(texts:put("id", "[15000000000000000001,3000000000000000000000001," .. LONG .. "]"))
+      local held = other:update() and other:get "id"
+      local own = assert(store[kind](store, store:kv("u").name, { format = "json" }))
+      assert(own:put("k", { kind == "table" and 1.5e19 or 3e24, held[3] }))
+      assert.same({}, lines)
+      assert.error_matches(function() other:put("k", { 1.5e19 }) end, "exactly")
+    end)
 
     local function assert_reported(pattern, handle, value)
       if kind == "kv" then

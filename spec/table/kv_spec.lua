@@ -200,6 +200,17 @@ describe("another table", function()
     end
   end)
 
+  it("logs the warning at the first update after a change of the configs", function()
+    local lines = {}
+    local store = support.open(support.path(), { scheduler = {
+      wait = error, spawn = error, log = function(line) lines[#lines + 1] = line end,
+    } })
+    local t = assert(store:kv "t")
+    assert(t:put("k", 1) and t:update() and #lines == 0)
+    assert(store:topic("t"):alter { cleanup_policy = "compact,delete" } and t:update())
+    assert.matches("retention can delete live keys of the table t", lines[1])
+  end)
+
   it("warns about a rare write among many, and about a script that deletes", function()
     local topic, store = support.topic { cleanup_policy = "compact" }
     for _, options in ipairs { false, { ttl = "8d" } } do

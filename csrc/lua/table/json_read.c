@@ -1,21 +1,32 @@
-/* Decodes the usual JSON value of a table in one pass, to what lua/sediment/table/values/json.lua
-** gets from lua-cjson. It declines whatever is not standard JSON, so lua-cjson decides about that.
-** */
+/* Decodes a table's JSON value in one pass (table/values/json/decode.lua). It accepts what
+** lua-cjson does: also control characters in strings, numbers such as 0x10 and nan, and a NUL
+** after the value. */
+#include <math.h>
 #include <string.h>
 
 #include "lua/local.h"
 #include "serde/json_scan.h"
 #include "serde/spelling.h"
 
-enum { DEPTH_MAX = 100, SMALL = 1024, PLAIN_DIGITS = 14, EXACT_DIGITS = 15 };
+enum { DEPTH_MAX = 1000, SMALL = 1024, PLAIN_DIGITS = 14, EXACT_DIGITS = 15 };
 enum { NULL_VALUE = 2, ARRAY_META, ARRAYS, SPELLINGS, DEFERRED }; /* stack indexes */
 #define EXACT 9007199254740992.0
+
+/* What can be part of a number that is not standard JSON, such as 0x1p3 or -Infinity. */
+static const char NUMBER_CHARACTERS[] = "0123456789+-.abcdefABCDEFxXpPinItyNTY";
 
 typedef struct reader {
   lua_State *L;
   int depth, deferred;
-  bool has_notes; /* A repeated name could then replace a number that has a note. */
+  bool has_spellings; /* A repeated name could then replace a number that has one. */
+  const char *failed_at, *expected;
 } reader;
+
+static const char *fail(reader *r, const char *p, const char *expected) {
+  r->failed_at = p;
+  r->expected = expected;
+  return NULL;
+}
 
 static bool is_digit(char c) { return c >= '0' && c <= '9'; }
 
@@ -29,26 +40,29 @@ static const char *skip_digits(const char *p) {
   return p;
 }
 
-/* Each of the following pushes one value and returns the end of its text, or returns NULL. */
+/* Each read function pushes one value and returns the end of its text, or fails with NULL. */
 
-static const char *read_escaped(lua_State *L, const char *start) {
-  sdm_json_scanner s = {0};
-  const char *end = sdm_json_scan(&s, start);
-  if (!end) return NULL;
+/* Its buffer must not be part of the recursion's frames. */
+__attribute__((noinline)) static const char *read_escaped(reader *r, const char *start) {
+  lua_State *L = r->L;
+  const char *end = start + 1;
+  while (*(end += strcspn(end, "\\\"")) == '\\') end += end[1] ? 2 : 1;
+  if (*end != '"') return fail(r, end, "the end of the string");
+  end++;
   char small[SMALL],
       *out = end - start <= SMALL ? small : lua_newuserdata(L, (size_t)(end - start));
   char *out_end = sdm_json_unquote(out, start, end);
-  if (!out_end) return NULL;
+  if (!out_end) return fail(r, start, "a string with valid escapes");
   lua_pushlstring(L, out, (size_t)(out_end - out));
   if (out != small) lua_remove(L, -2);
   return end;
 }
 
-static const char *read_string(lua_State *L, const char *start) {
+static const char *read_string(reader *r, const char *start) {
   const char *p = start + 1;
-  while ((uint8_t)*p >= ' ' && *p != '"' && *p != '\\') p++;
-  if (*p != '"') return read_escaped(L, start);
-  lua_pushlstring(L, start + 1, (size_t)(p - start - 1));
+  while (*p && *p != '"' && *p != '\\') p++;
+  if (*p != '"') return read_escaped(r, start);
+  lua_pushlstring(r->L, start + 1, (size_t)(p - start - 1));
   return p + 1;
 }
 
@@ -85,32 +99,39 @@ static void note_spelling(reader *r, int position, const char *p, const char *en
   lua_setfield(L, -2, "text");
   lua_rawset(L, -3);
   lua_settop(L, top);
-  r->has_notes = true;
+  r->has_spellings = true;
 }
 
-/* Lists the parent of the value on top for Lua, with its key or with false. */
-static void list_place(reader *r, int position, bool with_key) {
+/* Lists the parent and the key of the value on top for Lua, with its token. */
+static void list_number(reader *r, int position, const char *p, const char *end) {
   lua_State *L = r->L;
   int top = lua_gettop(L);
   if (r->deferred == 0) {
-    lua_createtable(L, 2, 0);
+    lua_createtable(L, 3, 0);
     lua_replace(L, DEFERRED);
   }
   push_parent(L, top, position);
   lua_rawseti(L, DEFERRED, ++r->deferred);
-  if (with_key) {
-    push_key(L, top, position);
-  } else {
-    lua_pushboolean(L, false);
-  }
+  push_key(L, top, position);
+  lua_rawseti(L, DEFERRED, ++r->deferred);
+  lua_pushlstring(L, p, (size_t)(end - p));
   lua_rawseti(L, DEFERRED, ++r->deferred);
 }
 
-/* Leaves a number of 2^53 or more to Lua: its token is the value, and its place is listed. */
-static void defer(reader *r, int position, const char *p, const char *end) {
-  lua_pushlstring(r->L, p, (size_t)(end - p));
-  list_place(r, position, true);
-  r->has_notes = true;
+/* Leaves a number to Lua. The list stands in for it, so a repeated name can still replace it. */
+static const char *defer(reader *r, int position, const char *p, const char *end) {
+  lua_State *L = r->L;
+  if (r->depth == 0) {
+    lua_pushboolean(L, true);
+    lua_replace(L, DEFERRED);
+    lua_pushlstring(L, p, (size_t)(end - p));
+    return end;
+  }
+  lua_pushnil(L);
+  list_number(r, position, p, end);
+  lua_pop(L, 1);
+  lua_pushvalue(L, DEFERRED);
+  return end;
 }
 
 static bool push_integer(lua_State *L, const char *p, const char *end) {
@@ -134,34 +155,58 @@ static bool is_canonical(lua_State *L, const char *p, const char *end, bool has_
   return strlen(text) == (size_t)(end - p) && memcmp(text, p, (size_t)(end - p)) == 0;
 }
 
+static const char *read_unusual_number(reader *r, const char *p, int position) {
+  return defer(r, position, p, p + strspn(p, NUMBER_CHARACTERS));
+}
+
+static bool ends_number(char c) {
+  return c == ',' || c == '}' || c == ']' || c == '\0' || !strchr(NUMBER_CHARACTERS, c);
+}
+
 static const char *read_number(reader *r, const char *p, int position) {
   lua_State *L = r->L;
   const char *digits = p + (*p == '-'), *point = skip_digits(digits), *end = point;
-  if (point == digits || (*digits == '0' && point - digits > 1)) return NULL;
+  if (point == digits || (*digits == '0' && point - digits > 1))
+    return read_unusual_number(r, p, position);
   if (*end == '.' && is_digit(end[1])) end = skip_digits(end + 1);
   bool has_exponent = *end == 'e' || *end == 'E';
   if (has_exponent) {
     end += end[1] == '+' || end[1] == '-' ? 2 : 1;
-    if (!is_digit(*end)) return NULL;
+    if (!is_digit(*end)) return read_unusual_number(r, p, position);
     end = skip_digits(end);
   }
+  if (!ends_number(*end)) return read_unusual_number(r, p, position);
   bool is_negative_zero = *p == '-' && *digits == '0';
   if (end == point && !is_negative_zero && push_integer(L, p, end)) return end;
-  if (r->depth == 0) return NULL;
   double value = end == point ? EXACT : sdm_read_real(p);
-  if (value <= -EXACT || value >= EXACT || (value == 0 && *p == '-')) {
-    defer(r, position, p, end);
-    return end;
-  }
+  if (value <= -EXACT || value >= EXACT || (value == 0 && *p == '-'))
+    return defer(r, position, p, end);
   if ((double)(int64_t)value == value) {
     sdml_pushint(L, (int64_t)value);
   } else {
     lua_pushnumber(L, value);
   }
-  if (is_canonical(L, p, end, has_exponent)) return end;
+  if (r->depth == 0 || is_canonical(L, p, end, has_exponent)) return end;
   note_spelling(r, position, p, end);
-  if (end - p > EXACT_DIGITS) list_place(r, position, false); /* for serde/json/long_decimals.lua */
+  if (end - p > EXACT_DIGITS) list_number(r, position, p, end); /* for long_decimals.lua */
   return end;
+}
+
+/* The length of a lower-case word if the text starts with it in any case, or else 0. */
+static size_t match_word(const char *p, const char *word) {
+  size_t size = 0;
+  for (; word[size]; size++) {
+    if ((p[size] | 0x20) != word[size]) return 0;
+  }
+  return size;
+}
+
+static const char *read_special_number(reader *r, const char *p) {
+  size_t size = match_word(p, "nan");
+  lua_pushnumber(r->L, size ? NAN : HUGE_VAL);
+  if (!size) size = match_word(p, "infinity");
+  if (!size) size = match_word(p, "inf");
+  return size ? p + size : fail(r, p, "a value");
 }
 
 static const char *read_value(reader *r, const char *p, int position);
@@ -179,10 +224,23 @@ static const char *read_items(reader *r, const char *p) {
   if (*p == ']') return p + 1;
   for (int position = 1; (p = read_value(r, p, position)); position++) {
     lua_rawseti(L, -2, position);
-    if (*(p = skip_space(p)) != ',') return *p == ']' ? p + 1 : NULL;
+    p = skip_space(p);
+    if (*p != ',') return *p == ']' ? p + 1 : fail(r, p, "a comma or the end of the array");
     p = skip_space(p + 1);
   }
   return NULL;
+}
+
+/* spellings[object][name] = nil, for the object and the name on top */
+static void forget_spelling(lua_State *L) {
+  lua_pushvalue(L, -2);
+  lua_rawget(L, SPELLINGS);
+  if (!lua_isnil(L, -1)) {
+    lua_pushvalue(L, -2);
+    lua_pushnil(L);
+    lua_rawset(L, -3);
+  }
+  lua_pop(L, 1);
 }
 
 static bool is_repeated(lua_State *L) {
@@ -196,36 +254,42 @@ static bool is_repeated(lua_State *L) {
 static const char *read_members(reader *r, const char *p) {
   lua_State *L = r->L;
   if (*p == '}') return p + 1;
-  while (*p == '"' && (p = read_string(L, p))) {
-    if (*(p = skip_space(p)) != ':' || (r->has_notes && is_repeated(L))) return NULL;
+  for (;; p = skip_space(p + 1)) {
+    if (*p != '"') return fail(r, p, "a member's name");
+    if (!(p = read_string(r, p))) return NULL;
+    if (*(p = skip_space(p)) != ':') return fail(r, p, "a colon");
+    if (r->has_spellings && is_repeated(L)) forget_spelling(L);
     if (!(p = read_value(r, skip_space(p + 1), 0))) return NULL;
     lua_rawset(L, -3);
-    if (*(p = skip_space(p)) != ',') return *p == '}' ? p + 1 : NULL;
-    p = skip_space(p + 1);
+    p = skip_space(p);
+    if (*p != ',') return *p == '}' ? p + 1 : fail(r, p, "a comma or the end of the object");
   }
-  return NULL;
 }
 
-static const char *read_value(reader *r, const char *p, int position) {
-  lua_State *L = r->L;
-  switch (*p) {
-  case '"': return read_string(L, p);
-  case 'n': lua_pushvalue(L, NULL_VALUE); return strncmp(p, "null", 4) == 0 ? p + 4 : NULL;
-  case 't': lua_pushboolean(L, true); return strncmp(p, "true", 4) == 0 ? p + 4 : NULL;
-  case 'f': lua_pushboolean(L, false); return strncmp(p, "false", 5) == 0 ? p + 5 : NULL;
-  case '[':
-  case '{': break;
-  default: return read_number(r, p, position);
-  }
-  if (++r->depth > DEPTH_MAX || !lua_checkstack(L, 12)) return NULL;
-  lua_newtable(L);
+static const char *read_table(reader *r, const char *p) {
+  if (++r->depth > DEPTH_MAX || !lua_checkstack(r->L, 12)) return fail(r, p, "less nesting");
+  lua_newtable(r->L);
   p = (*p == '[' ? read_items : read_members)(r, skip_space(p + 1));
   r->depth--;
   return p;
 }
 
+static const char *read_value(reader *r, const char *p, int position) {
+  if (*p == '"') return read_string(r, p);
+  if (is_digit(*p) || *p == '-' || *p == '+') return read_number(r, p, position);
+  if (*p == '[' || *p == '{') return read_table(r, p);
+  if (strncmp(p, "null", 4) == 0) {
+    lua_pushvalue(r->L, NULL_VALUE);
+    return p + 4;
+  }
+  bool is_true = strncmp(p, "true", 4) == 0;
+  if (!is_true && strncmp(p, "false", 5) != 0) return read_special_number(r, p);
+  lua_pushboolean(r->L, is_true);
+  return p + (is_true ? 4 : 5);
+}
+
 /* core.json_read(text, null, metatable of arrays or nil, arrays, spellings)
-**   -> value, { parent, key or false, ... } or nil | nothing if it declines */
+**   -> value, { parent, key, token, ... } or nil | the token of a number, true | nil, problem */
 static int json_read(lua_State *L) {
   size_t size;
   const char *text = luaL_checklstring(L, 1, &size);
@@ -234,13 +298,30 @@ static int json_read(lua_State *L) {
   lua_settop(L, SPELLINGS);
   lua_pushnil(L);
   reader r = {.L = L};
-  const char *end = read_value(&r, skip_space(text), 0);
-  if (!end || skip_space(end) != text + size) return 0;
-  lua_pushvalue(L, DEFERRED);
+  bool is_wide = size >= 2 && text[1] == '\0'; /* Its first digit must not pass for the value. */
+  const char *end = is_wide ? fail(&r, text + 1, "UTF-8") : read_value(&r, skip_space(text), 0);
+  if (end && *(end = skip_space(end)) != '\0') end = fail(&r, end, "the end");
+  if (end) {
+    lua_pushvalue(L, DEFERRED);
+    return 2;
+  }
+  lua_settop(L, 1);
+  lua_pushnil(L);
+  lua_pushfstring(L, "Expected %s at character %d", r.expected, (int)(r.failed_at - text) + 1);
   return 2;
 }
 
+/* core.number_text(number) -> text that reads back as the same number, in every locale */
+static int number_text(lua_State *L) {
+  char text[SDML_NUMBER_ROOM];
+  luaL_checktype(L, 1, LUA_TNUMBER);
+  sdml_number_text(L, 1, text);
+  lua_pushstring(L, text);
+  return 1;
+}
+
 void sdml_add_json_read(lua_State *L) {
-  static const luaL_Reg functions[] = {{"json_read", json_read}, {NULL, NULL}};
+  static const luaL_Reg functions[] = {
+      {"json_read", json_read}, {"number_text", number_text}, {NULL, NULL}};
   sdml_functions(L, functions);
 }

@@ -182,7 +182,6 @@ void sdml_open_tables(lua_State *L) {
                                        {"sleep_ms", sleep_ms},
                                        {"wall_ms", wall_ms},
                                        {"ttl_ms", sdml_ttl_ms},
-                                       {"only_ttl", sdml_only_ttl},
                                        {"duration_ms", sdml_duration_ms},
                                        {"deadline", sdml_deadline_in},
                                        {NULL, NULL}};

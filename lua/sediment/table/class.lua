@@ -138,11 +138,10 @@ local function add_expiry_methods(Table, check_open)
     check_open(self, "incr")
     key = class.to_key(key, "incr")
     local by, init, ms, sync = atomic.incr_arguments(access.TABLE, step, options)
-    self.unchecked = self.unchecked - 1
     -- The general path reports why a kv's topic is unusable, or continues with its successor.
     if self.direct and not sync and (not self.kv or self.log.check_topic(self.topic)) then
       local sum, message, code = write.incr(self, key, by, init, ms)
-      if sum and self.unchecked < 0 then retention.check_key(self, key) end
+      if sum then retention.note_life(self, init and (ms or math.huge) or 0) end
       if sum then return sum end
       if sum == nil then return nil, message, code end
     end

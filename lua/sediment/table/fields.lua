@@ -44,8 +44,7 @@ local fields = {}
 ---@field kv sediment.table.kv.topic|false
 --- retention.lua:
 ---@field retention sediment.table.rules.retention|false
----@field unchecked integer how many more writes need no check
----@field longest_ttl number of a put or add so far
+---@field longest_life_ms number that a write has asked for
 --- offsets.lua:
 ---@field returned sediment.table.rules.returned_offsets
 --- scheduling.lua:
@@ -153,7 +152,7 @@ function fields.new(from, topic)
     format = false, closed = false, map = false, note = false, note_code = false,
     partitions = 1, positions = {}, ends = {}, changes = 0, was_deleted = false,
     verified_ms = core.monotonic_ms(), is_current = false, current_sum = false,
-    kv = false, retention = false, unchecked = 0, longest_ttl = 0,
+    kv = false, retention = false, longest_life_ms = 0,
     returned = offsets.new(), updates_on_read = false, watchers = false, current_ms = -math.huge,
     lookout = false, vigil = false, fetch_timeout = false, has_callbacks = false, follower = false,
     retry = false, read_update = false,

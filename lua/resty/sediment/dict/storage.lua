@@ -5,6 +5,7 @@
 local Scheduler = require "sediment.scheduler"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
+local dict_topic = require "sediment.table.kv.dict_topic"
 local kv = require "sediment.table.kv"
 local retention = require "sediment.table.rules.retention"
 
@@ -72,6 +73,7 @@ function storage.open(dict)
   config, message, code = tbl.topic:config()
   if config and config["cleanup.policy"]:find "compact" then
     warn_of_retention(dict, tbl)
+    dict_topic.mark(tbl)
     return { dict = dict, tbl = tbl }
   end
   tbl:close()

@@ -2,7 +2,7 @@
 local arguments = require "sediment.command.arguments"
 local call = require "sediment.admin.call"
 local core = require "sediment.core"
-local dict_values = require "sediment.table.kv.dict_values"
+local dict_topic = require "sediment.table.kv.dict_topic"
 local errors = require "sediment.base.errors"
 local formats = require "sediment.command.formats"
 local json = require "sediment.command.json"
@@ -94,11 +94,13 @@ function dump.execute(given)
       if topic then naming.check_keyless(topic, value_format, given.at and given.at.time) end
       return load(store, query)
     end)
-    local may_warn, now = not given.value_format, given.at and given.at.time or core.wall_ms()
+    local local_topic = not given.value_format and call.is_local(store) and store:topic(given.topic)
+    local may_warn = local_topic and dict_topic.is_marked(store, given.topic, local_topic)
+    local now = given.at and given.at.time or core.wall_ms()
     for _, stored in ipairs(keys) do
       local value, offset, timestamp, p, deadline = entry(stored) -- It may have just expired.
       local key = formats.key_text(key_format, stored) --[[@as string]]
-      local stale = may_warn and value and dict_values.warning(key, value, deadline, now)
+      local stale = may_warn and value and dict_topic.warning(key, value, now)
       if stale then text.complain("sediment dump", stale) end
       may_warn = may_warn and not stale
       value = key:sub(1, #prefix) == prefix and formats.value_text(value_format, value, p, offset)

@@ -1,8 +1,9 @@
 -- sediment get
 local Spellings = require "sediment.format.spellings"
 local arguments = require "sediment.command.arguments"
+local call = require "sediment.admin.call"
 local core = require "sediment.core"
-local dict_values = require "sediment.table.kv.dict_values"
+local dict_topic = require "sediment.table.kv.dict_topic"
 local errors = require "sediment.base.errors"
 local formats = require "sediment.command.formats"
 local json = require "sediment.command.json"
@@ -87,8 +88,8 @@ local function look_up(topic, given, key_format, value_format)
   end
   if given.history then return 0 end
   local deadline = record.headers and core.deadline(record.headers)
-  local stale = record.value and not given.value_format
-    and dict_values.warning(given.key, record.value, deadline, core.wall_ms())
+  local stale = record.value and given.shows_dict
+    and dict_topic.warning(given.key, record.value, core.wall_ms())
   decoded(record)
   local doubt = naming.doubt(topic, seen)
   if doubt then text.complain("sediment get", "warning: " .. doubt) end
@@ -113,6 +114,8 @@ function get.execute(given)
   return stores.with(given, { readonly = true }, function(store)
     local topic = errors.must(store:topic(given.topic))
     open_transactions.warn("sediment get", topic)
+    given.shows_dict = not given.value_format and call.is_local(store)
+      and dict_topic.is_marked(store, given.topic, topic)
     return look_up(topic, given, formats.open(store, given))
   end)
 end

@@ -1,7 +1,7 @@
 -- sediment put
 local arguments = require "sediment.command.arguments"
 local core = require "sediment.core"
-local dict_values = require "sediment.table.kv.dict_values"
+local dict_topic = require "sediment.table.kv.dict_topic"
 local errors = require "sediment.base.errors"
 local formats = require "sediment.command.formats"
 local kv = require "sediment.table.kv"
@@ -87,9 +87,9 @@ function put.execute(given)
     if not topic then
       text.complain("sediment put", ("created the compacted topic '%s'"):format(given.topic))
     end
-    if not given.value_format and dict_values.are_in(state) then
+    if not given.value_format and dict_topic.is_read_by(state) then
       errors.fail("policy", "topic '%s': %s, or pass --value-format string to store VALUE as it is",
-        given.topic, dict_values.ADVICE)
+        given.topic, dict_topic.ADVICE)
     end
     must(state:put(given.key, value, { ttl = given.ttl }))
     ttl.explain(given)

@@ -3,7 +3,7 @@ local Scheduler = require "sediment.scheduler"
 local check = require "sediment.base.check"
 local deferred = require "sediment.topic.deferred"
 local deferred_table = require "sediment.table.kv.deferred"
-local dict_values = require "sediment.table.kv.dict_values"
+local dict_topic = require "sediment.table.kv.dict_topic"
 local retention = require "sediment.table.rules.retention"
 local table_options = require "sediment.table.options"
 local usage = require "sediment.base.usage"
@@ -91,8 +91,8 @@ function kv.open(store, name, given, scheduler, create)
   local options = take(name, given, scheduler or Scheduler.blocking)
   local tbl, message, code = open(store, name, options, create or store.topic)
   if not tbl then return nil, message, code end
-  if not options.format and dict_values.are_in(tbl) then
-    warnings.log(tbl --[[@as table]], dict_values.ADVICE)
+  if not options.format and dict_topic.is_read_by(tbl) then
+    warnings.log(tbl --[[@as table]], dict_topic.ADVICE)
   end
   return tbl
 end

@@ -16,7 +16,6 @@ local contents = require "sediment.table.memory.contents"
 local deadlines = require "sediment.table.rules.deadlines"
 local errors = require "sediment.base.errors"
 local history = require "sediment.table.memory.history"
-local index_keys = require "sediment.table.memory.index.keys"
 local iterator = require "sediment.table.memory.iterator"
 local invalidation = require "sediment.table.memory.invalidation"
 local lookahead = require "sediment.table.memory.lookahead"
@@ -50,6 +49,7 @@ local function save_due(job) table_snapshot.save_due(job.tbl) end
 function Table:update()
   check_open(self, "update")
   if self.log.waits_on_network then self.scheduler:mode("update", "wait", 2) end
+  retention.check(self)
   return lock.take(self, update)
 end
 
@@ -135,10 +135,7 @@ end
 
 local function group_of(self, method, name, index_key)
   local index = self.indexes and self.indexes[name]
-  if index then
-    index_keys.check(index, nil, index_key)
-    return table_index.at(self.indexes, name, index_key)
-  end
+  if index then return table_index.at(self.indexes, name, index_key) end
   error("bad argument #1 to '" .. method .. "' (there is no index '" .. tostring(name) .. "'; " ..
     "define it with the index option of store:table)", 3)
 end

@@ -9,7 +9,6 @@
 --   is_inside(self)                        returns whether the caller runs within an update
 local check = require "sediment.base.check"
 local codec = require "sediment.table.values.codec"
-local compiled = require "sediment.topic.compiled"
 local core = require "sediment.core"
 local deadlines = require "sediment.table.rules.deadlines"
 local retention = require "sediment.table.rules.retention"
@@ -105,11 +104,10 @@ local floor = math.floor
 ---@param ttl any
 ---@return integer? ms
 function access.ttl_ms(method, argument, ttl)
-  if type(ttl) == "number" and ttl >= 1 and ttl < USUAL_MS_MAX and ttl % 1 == 0 then
-    return floor(ttl)
-  elseif ttl == nil or durations[ttl] then
-    return durations[ttl]
-  end
+  if ttl == nil then return nil end
+  if durations[ttl] then return durations[ttl] end
+  local is_usual = type(ttl) == "number" and ttl >= 1 and ttl < USUAL_MS_MAX and ttl % 1 == 0
+  if is_usual then return floor(ttl) end
   local ms, problem = core.ttl_ms(ttl)
   if problem then usage.reject(method, argument, "ttl: " .. problem) end
   if type(ttl) ~= "string" then return ms end
@@ -153,39 +151,30 @@ local function check_number(signature, tbl, method, number)
   warnings.log(tbl, ROUNDED)
 end
 
--- Returns the ttl if that is the only option. A loop or a call of C would split LuaJIT's trace,
--- while an interpreter is faster with one such call than with four.
-local only_ttl = not compiled.ffi and core.only_ttl or function(options)
-  return type(options) == "table" and next(options) == "ttl" and next(options, "ttl") == nil
-    and getmetatable(options) == nil and options.ttl
+-- The usual options need no loop, which would split LuaJIT's trace.
+local function has_only_ttl(options)
+  return type(options) == "table" and options.ttl and next(options) == "ttl"
+    and next(options, "ttl") == nil and getmetatable(options) == nil
 end
 
-local function with_ttl(tbl, text, options, ttl, ms)
-  ms = ms or durations[ttl] or access.ttl_ms("put", nil, ttl)
-  if (ms or HUGE) > tbl.longest_ttl then tbl.longest_ttl, tbl.unchecked = ms or HUGE, -1 end
-  if tbl.unchecked < 0 then retention.check_write(tbl, options) end
-  return true, text, options, nil, ms
-end
-
-local function separate(signature, tbl, method, text, options)
-  local argument = signature.shift > 0 and (method == "delete" and 3 or 4) or nil
+-- Splits the options into those of the append and a change. Returns as `prepare`.
+local function split_options(signature, tbl, method, text, options)
+  local argument
+  if signature.shift > 0 then argument = method == "delete" and 3 or 4 end
   usage.check_options(method, argument, options, signature.options[method])
-  local ttl = access.ttl_ms(method, nil, options.ttl) or HUGE
+  local ttl_ms = access.ttl_ms(method, nil, options.ttl)
   local offset, p = access.condition(signature, method, options)
   local keeps_ttl = options.keep_ttl
-  if text and ttl > tbl.longest_ttl and not (keeps_ttl or options.headers) then
-    tbl.longest_ttl, tbl.unchecked = ttl, -1
-  end
+  -- With keep_ttl, the life depends on the key's present entry.
+  if text and not keeps_ttl then retention.note_write(tbl, options, ttl_ms) end
+
   if offset ~= nil or keeps_ttl ~= nil then
     options = check.copy_with(options, "keep_ttl")
     options.if_offset, options.if_partition = nil, nil
   end
   options = next(options) and options
   if method == "add" then offset = false end
-  if offset == nil and not keeps_ttl then
-    if text and tbl.unchecked < 0 then retention.check_write(tbl, options) end
-    return true, text, options
-  end
+  if offset == nil and not keeps_ttl then return true, text, options end
   return true, text, options, {
     method = method, text = text, options = options, if_offset = offset, if_partition = p,
     keeps_ttl = keeps_ttl,
@@ -212,18 +201,14 @@ function access.prepare(signature, tbl, method, key, value, options)
   if kind == "number" and not (tbl.encode or tbl.format) then
     check_number(signature, tbl, method, value)
   end
-  tbl.unchecked = tbl.unchecked - 1
-  if options ~= nil or method == "add" then
-    if method == "put" and kind == "string" then
-      local ttl, ms = only_ttl(options)
-      if ttl then return with_ttl(tbl, value, options, ttl, ms) end
-    end
-    return separate(signature, tbl, method, value, options == nil and {} or options)
+  if method == "put" and kind == "string" and options ~= nil and has_only_ttl(options) then
+    local ms = durations[options.ttl] or access.ttl_ms(method, nil, options.ttl)
+    if (ms or HUGE) > tbl.longest_life_ms then retention.note_life(tbl, ms or HUGE) end
+    return true, value, options, nil, ms
   end
-  if value and (tbl.unchecked < 0 or tbl.longest_ttl < HUGE) then
-    tbl.longest_ttl = HUGE
-    retention.check_write(tbl)
-  end
+  if options ~= nil then return split_options(signature, tbl, method, value, options) end
+  if method == "add" then return split_options(signature, tbl, method, value, {}) end
+  if value and tbl.longest_life_ms < HUGE then retention.note_life(tbl, HUGE) end
   return true, value
 end
 

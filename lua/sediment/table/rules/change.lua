@@ -18,6 +18,8 @@ local transient = require "sediment.base.transient"
 
 local changes = { TRIES = 10000 } -- Each failed try means that another writer has succeeded.
 
+local NONE = {}
+
 --- It gets the bytes of a live key or nil, its deadline and the time. It returns the new bytes,
 --- false to delete or nil to write nothing, and the new deadline. It may be called again.
 ---@alias sediment.table.decide fun(text: string?, deadline: integer?, now: integer): any, integer?
@@ -107,6 +109,9 @@ local function resolve(change, tbl, key, own, instant)
   local options = change.options
   if not change.decide then
     if text and change.keeps_ttl then options = deadlines.fix(options, deadline) end
+    if not text and change.keeps_ttl then
+      retention.note_write(tbl, options or NONE, options and access.ttl_ms("put", nil, options.ttl))
+    end
     return true, change.text, options, offset, p, deadline
   end
   local is_renewal, headers = text and change.keeps_headers, nil
@@ -115,8 +120,10 @@ local function resolve(change, tbl, key, own, instant)
     text, headers, code = with_headers(tbl, key, own, text, offset, p)
     if not text then return text == false and "again" or nil, headers, code end
   end
-  local value, new_deadline = change.decide(text, deadline, tbl.log.now(tbl.store))
+  local now = tbl.log.now(tbl.store)
+  local value, new_deadline = change.decide(text, deadline, now)
   if value == nil then return false end
+  if value then retention.note_life(tbl, (new_deadline or math.huge) - now) end
   headers = is_renewal and value and renewed(own, headers, value)
   if headers then options = check.copy_with(options or {}, "headers", headers) end
   return true, value or nil, deadlines.fix(options, value and new_deadline), offset, p, deadline
@@ -134,10 +141,6 @@ function changes.resolve(change, tbl, key, own, instant)
   for _ = 1, changes.TRIES do
     local result, text, options, offset, p, deadline = resolve(change, tbl, key, own, instant)
     if result ~= "again" then
-      tbl.unchecked = tbl.unchecked - 1
-      if result and text and tbl.unchecked < 0 then
-        retention.check_write(tbl, options --[[@as table?]])
-      end
       return result --[[@as boolean?]], text, options, offset, p, deadline
     end
     local updated, message, code = tbl.read_on(tbl)

@@ -1,4 +1,7 @@
 -- Whether a topic's retention can delete live keys, and what a table says about that.
+--
+-- A table remembers the longest life that its writes have asked for. It compares that with the
+-- configs when it rises, and when `update` or `stats` finds that the configs have changed.
 local check = require "sediment.base.check"
 local core = require "sediment.core"
 local deadlines = require "sediment.table.rules.deadlines"
@@ -6,36 +9,46 @@ local warnings = require "sediment.table.rules.warnings"
 
 local retention = {}
 
-local FOREVER_MS = 2 ^ 53
-local SKIPS_MAX = 255 -- Configs rarely change, so a busy table checks only some of its writes.
-local WARNING = "retention can delete live keys of the table %s, because "
+local FOREVER_MS, HUGE = 2 ^ 53, math.huge
+local WARNING = "retention can delete live keys of the table %s, because %s"
 local REMEDY = '; set cleanup.policy to "compact" to keep them, as store:kv does for a new topic'
 local SCRIPT = "its policy script '%s' can delete segments"
 
----@class sediment.table.rules.retention
----@field version any of the configs that the next fields come from
+--- What a topic's configs say about the deletion of live records.
+---@class sediment.table.retention
 ---@field age_ms number the least age at which a record is deleted
 ---@field bytes? number the size limit, if there is one
 ---@field script? string the name of the topic's policy script
----@field judged? string the script that a write has last checked
----@field longest_ms number the longest life that a checked write has asked for
----@field checks integer
+---@field version? any of the configs
+---@field is_script_checked? boolean
+---@field has_warned? boolean
 
----@param config table
----@param name string
----@return number?
 local function limit(config, name)
-  local n = tostring(config["cleanup.policy"]):find "delete" and tonumber(config[name])
-  return n and n >= 0 and n < FOREVER_MS and n or nil
+  if not tostring(config["cleanup.policy"]):find "delete" then return nil end
+  local n = tonumber(config[name])
+  if n and n >= 0 and n < FOREVER_MS then return n end
+  return nil
 end
 
-local function reason(age_ms, bytes, life_ms)
-  if age_ms < life_ms then return ("its retention.ms is %.0f"):format(age_ms) end
-  return bytes and life_ms > 0 and ("its retention.bytes is %.0f"):format(bytes) or nil
+---@return sediment.table.retention
+local function limits_of(config)
+  local script = config["policy.script"]
+  return {
+    age_ms = limit(config, "retention.ms") or HUGE,
+    bytes = limit(config, "retention.bytes"),
+    script = script ~= "" and script or nil,
+  }
+end
+
+-- Names the config that can delete a record before the end of its life.
+local function exceeded_limit(limits, life_ms)
+  if limits.age_ms < life_ms then return ("its retention.ms is %.0f"):format(limits.age_ms) end
+  if limits.bytes then return ("its retention.bytes is %.0f"):format(limits.bytes) end
+  return nil
 end
 
 local function script_can_delete(store, name)
-  local text = name and name ~= "" and store:policy(name)
+  local text = name and store:policy(name)
   if not (text and text:lower():find "delete") then return false end
   local loads, _, has_segment = core.check_policy(name, text)
   return not loads or has_segment
@@ -49,41 +62,58 @@ end
 function retention.require_none(store, name, topic)
   local config, message, code = topic:config()
   if not config then return nil, message, code end
-  local age_ms, script = limit(config, "retention.ms") or math.huge, config["policy.script"]
-  local why = reason(age_ms, limit(config, "retention.bytes"), math.huge)
+  local limits = limits_of(config)
+  local why = exceeded_limit(limits, HUGE)
   if why then
     why = why .. '; set its cleanup.policy to "compact"'
-  elseif script_can_delete(store, script) then
-    why = SCRIPT:format(script) .. "; use store:table"
+  elseif script_can_delete(store, limits.script) then
+    why = SCRIPT:format(limits.script) .. "; use store:table"
+  else
+    return true
   end
-  if not why then return true end
   return nil, ("retention can delete live keys of topic '%s': %s"):format(name, why), "policy"
 end
 
----@return sediment.table.rules.retention
-local function current(tbl)
-  local known = tbl.retention or { age_ms = math.huge, longest_ms = 0, checks = 0 }
-  local config, version = tbl.log.changed_config(tbl.topic, known.version)
+---@return sediment.table.retention
+local function current_limits(tbl)
+  tbl.retention = tbl.retention or { age_ms = HUGE }
+  local config, version = tbl.log.changed_config(tbl.topic, tbl.retention.version)
   if config then
-    known.age_ms = limit(config, "retention.ms") or math.huge
-    known.bytes, known.version = limit(config, "retention.bytes"), version
-    known.script = config["policy.script"] ~= "" and config["policy.script"] or nil
+    tbl.retention = limits_of(config)
+    tbl.retention.version = version
   end
-  tbl.retention = known
-  return known
+  return tbl.retention
 end
 
 -- A store logs it once for each topic, but not to stderr, which is the program's own.
-local function warning_of(tbl)
-  local known = tbl.retention and current(tbl)
-  local why = known and reason(known.age_ms, known.bytes, known.longest_ms)
-  if not (why or known and script_can_delete(tbl.store, known.script)) then return nil end
-  local warning = WARNING:format(tbl.name)
-    .. (why and why .. REMEDY or SCRIPT:format(known.script))
+local function warn(tbl, limits)
+  local why = exceeded_limit(limits, tbl.longest_life_ms)
+  limits.is_script_checked = true
+  if why then
+    why = why .. REMEDY
+  elseif script_can_delete(tbl.store, limits.script) then
+    why = SCRIPT:format(limits.script)
+  else
+    return nil
+  end
+  local warning = WARNING:format(tbl.name, why)
+  limits.has_warned = true
   if tbl.scheduler.host.log then
     warnings.log_once(tbl, "retention " .. tbl.name, "sediment: " .. warning)
   end
   return warning
+end
+
+--- Logs the warning if it has become true. Checking a script means loading it, so only `stats`
+--- notices that one was replaced under the same name.
+---@param tbl table
+function retention.check(tbl)
+  if tbl.longest_life_ms == 0 then return end
+  local limits = current_limits(tbl)
+  if limits.has_warned then return end
+  if not limits.is_script_checked or exceeded_limit(limits, tbl.longest_life_ms) then
+    warn(tbl, limits)
+  end
 end
 
 --- Adds `warning` to the result of table:stats. Without a log, older programs see only `note`.
@@ -91,46 +121,37 @@ end
 ---@param stats table
 ---@return table stats
 function retention.add_stats(tbl, stats)
-  stats.warning = warning_of(tbl)
+  if tbl.longest_life_ms > 0 then stats.warning = warn(tbl, current_limits(tbl)) end
   if tbl.map and not tbl.scheduler.host.log then stats.note = stats.note or stats.warning end
   return stats
 end
 
+--- Call for a write of a value.
+---@param tbl table
+---@param life_ms number from its record's timestamp to its deadline
+function retention.note_life(tbl, life_ms)
+  if life_ms <= tbl.longest_life_ms then return end
+  tbl.longest_life_ms = life_ms
+  retention.check(tbl)
+end
+
 -- The append rejects malformed options later.
 local function life_of(tbl, options)
-  local is_plain = not (options.timestamp or options.headers)
-  if is_plain then return core.ttl_ms(options.ttl) or math.huge end
   local now = deadlines.now(tbl)
-  local ok, deadline = pcall(deadlines.of, options, now)
+  local is_valid, deadline = pcall(deadlines.of, options, now)
+  if not is_valid then return 0 end
   local timestamp = tonumber(check.position(options.timestamp) or now) or now
-  return ok and (deadline or math.huge) - (timestamp >= 0 and timestamp or now) or 0
+  return (deadline or HUGE) - (timestamp >= 0 and timestamp or now)
 end
 
---- Call for a write of a value, once `tbl.unchecked` has fallen below zero.
+--- The same for a write with options.
 ---@param tbl table
----@param options? table of the append
-function retention.check_write(tbl, options)
-  local known = current(tbl)
-  known.longest_ms = math.max(known.longest_ms, options and life_of(tbl, options) or math.huge)
-  known.checks = known.checks + 1
-  local is_settled = known.age_ms == math.huge and not known.bytes
-    or reason(known.age_ms, known.bytes, known.longest_ms) and warning_of(tbl)
-  -- Judging a script means loading it, so only `stats` notices a later replacement.
-  if known.script and known.script ~= known.judged then
-    known.judged = known.script
-    warning_of(tbl)
-  end
-  tbl.unchecked = is_settled and math.min(SKIPS_MAX, math.floor(known.checks / 16)) or 0
-end
-
---- The same after a write that has chosen the deadline itself.
----@param tbl table
----@param key string
-function retention.check_key(tbl, key)
-  if tbl.closed or tbl.life.closed then return end
-  local ok, is_held, deadline = pcall(tbl.holds, tbl, key)
-  if not (ok and is_held) then return end
-  retention.check_write(tbl, deadline and { ttl = math.max(1, deadline - deadlines.now(tbl)) })
+---@param options table of the append
+---@param ttl_ms? integer that of the options
+function retention.note_write(tbl, options, ttl_ms)
+  if tbl.longest_life_ms == HUGE then return end
+  local has_own_times = options.timestamp or options.headers and not ttl_ms
+  retention.note_life(tbl, has_own_times and life_of(tbl, options) or ttl_ms or HUGE)
 end
 
 --- The result of table:ttl for a key that has a value.
@@ -139,10 +160,11 @@ end
 ---@param timestamp? integer of its record
 ---@return number?
 function retention.time_left(tbl, deadline, timestamp)
-  if not deadline then return math.huge end
-  local now, age_ms = deadlines.now(tbl), current(tbl).age_ms
+  if not deadline then return HUGE end
+  local now = deadlines.now(tbl)
   if deadline <= now then return nil end
-  local kept_until = (timestamp and timestamp >= 0 and timestamp or now) + age_ms
+  if not timestamp or timestamp < 0 then timestamp = now end
+  local kept_until = timestamp + current_limits(tbl).age_ms
   return math.max(0, math.min(deadline, kept_until) - now)
 end
 

@@ -200,6 +200,7 @@ end
 function Table:update()
   check_open(self, "update")
   if self.log.waits_on_network then self.scheduler:mode("update", "wait", 2) end
+  retention.check(self)
   local changes, message, code = update(self, not self.scheduler.host.spawn)
   if not (changes and self.feed and self.feed.has_missed) then return changes, message, code end
   self.feed.has_missed = false

@@ -159,19 +159,12 @@ function View:refresh()
   end
 end
 
--- The table itself rejects an unknown index.
-local function check_place(self, name, place)
-  local index = self.added and self.state.indexes[name]
-  if index then index_keys.check(index, self.added[name], place) end
-end
-
 ---@param name? string an index
 ---@param place? any
 ---@return integer
 function View:count(name, place)
   local count
   self:refresh()
-  check_place(self, name, place)
   repeat
     self.is_disturbed, count = false, self.state:count(name, place)
     self:refresh()
@@ -224,7 +217,6 @@ end
 ---@return fun(): string?, any
 function View:lookup(name, place)
   self:refresh()
-  check_place(self, name, place)
   local keys = members_of(self, name, place):iterator(function(key)
     return index_keys.has(place_of(self, name, key), place)
   end)

@@ -2,7 +2,6 @@
 --
 -- Every index key is a place. An array adds its items, and an integer from 2^53 on adds its digits:
 -- the original ones, if Lua has rounded a JSON integer.
-local core = require "sediment.core"
 local marks = require "sediment.serde.json.marks"
 local rounding = require "sediment.table.values.rounding"
 
@@ -12,11 +11,6 @@ local Several = {} -- the metatable of a set of places
 local EXACT, NONE = 2 ^ 53, {}
 local ROUNDED = "index '%s' was given a number that may be a rounded integer, so it can confuse "
   .. "nearby ids; use the id's digits as a string"
-local IDENTITY = "index '%s' was searched for a table, which is compared by identity; to index "
-  .. "several fields together, join them into a string"
-local TYPES = "index '%s' was searched for a %s, and also has that key as a %s, which is another "
-  .. "index key; convert both with tostring"
-local NIL = "index '%s' was searched without an index key, which finds nothing"
 
 local function is_large(key) return type(key) == "number" and (key >= EXACT or key <= -EXACT) end
 
@@ -92,34 +86,5 @@ end
 ---@param places any
 ---@return function, any
 function index_keys.each(places) return is_several(places) and next or only, places end
-
--- The number of a text, or the text of a number.
-local function twin_of(key)
-  local number = type(key) == "string" and tonumber(key) or key
-  if type(number) ~= "number" or number ~= number or is_large(number) then return nil end
-  local text = core.number_text(number)
-  return key == text and number or key == number and text or nil
-end
-
-local function is_used(place, index, other)
-  return index.groups[place] or other and other.groups[place]
-end
-
---- Warns if `lookup` or `count` may not find what the program means by this index key.
----@param index sediment.table.memory.index
----@param other? sediment.table.memory.index the same index of a job's uncommitted values
----@param key any
-function index_keys.check(index, other, key)
-  local twin = twin_of(key)
-  if key == nil then
-    index.warn(NIL:format(index.name))
-  elseif is_large(key) and rounding.may_be_id(key) then
-    index.warn(ROUNDED:format(index.name))
-  elseif type(key) == "table" and rawget(key, 1) ~= nil and not is_used(key, index, other) then
-    index.warn(IDENTITY:format(index.name))
-  elseif twin and is_used(twin, index, other) then
-    index.warn(TYPES:format(index.name, type(key), type(twin)))
-  end
-end
 
 return index_keys

@@ -1,0 +1,136 @@
+-- Decodes a table's JSON values. csrc/lua/table/json_read.c parses the text. It leaves to this file
+-- the numbers that Lua may not hold exactly, and those that are not standard JSON.
+local core = require "sediment.core"
+local long_decimals = require "sediment.serde.json.long_decimals"
+local marks = require "sediment.serde.json.marks"
+local rounding = require "sediment.table.values.rounding"
+local small_integers = require "sediment.table.values.small_integers"
+
+local EXACT, EXPONENT_MAX, INTEGER_BYTES_MAX = 2 ^ 53, 1e9, 40
+local NONE = {}
+
+local tointeger, math_type = rawget(math, "tointeger"), rawget(math, "type")
+local arrays, digits, spellings = marks.arrays, marks.digits, marks.spellings
+
+---@class sediment.json.spelling
+---@field value number
+---@field text string
+
+-- lua-cjson returns floats, so on Lua 5.4 a stored 5 would print as "5.0".
+local function narrowed(number)
+  if not tointeger or math.abs(number) >= EXACT then return number end
+  return tointeger(number) or number
+end
+
+---@param cjson table
+---@param token string
+---@return number value
+---@return boolean is_standard false for extensions of lua-cjson, such as 0x10
+local function number_of(cjson, token)
+  if #token <= INTEGER_BYTES_MAX and token:find "^%-?[1-9]%d*$" then
+    return tonumber(token) --[[@as number]], true
+  end
+  local whole, point, fraction, rest = token:match "^(%-?%d+)(%.?)(%d*)(.*)$"
+  if not whole then return cjson.decode(token), false end
+  local exponent = rest == "" and "0" or rest:match "^[eE]([+-]?%d+)$"
+  if not exponent then return cjson.decode(token), false end
+
+  local is_standard = not whole:find "^%-?0%d" and (point == "") == (fraction == "")
+  local integer = math_type and whole == token and tonumber(token)
+  if integer and math_type(integer) == "integer" then return integer, is_standard end
+  -- lua-cjson reads a decimal point by the locale that it was loaded in, so it gets none.
+  local shift = math.max(-EXPONENT_MAX, math.min(EXPONENT_MAX, tonumber(exponent) or 0)) - #fraction
+  return narrowed(cjson.decode(("%s%se%.0f"):format(whole, fraction, shift))), is_standard
+end
+
+local function note(notes, parent, key, what)
+  notes[parent] = notes[parent] or {}
+  notes[parent][key] = what
+end
+
+---@param settings sediment.json.settings
+---@param token string
+---@param parent table
+---@param key any
+---@return number|string
+local function convert(settings, token, parent, key)
+  local value, is_standard = number_of(settings.cjson, token)
+  if settings.is_strict and not is_standard then error("invalid number " .. token) end
+  local is_coarse = rounding.is_coarse(value)
+  if is_coarse and token:find "^%-?%d+$" then
+    if settings.is_strict then
+      note(digits, parent, key, token)
+      return token
+    end
+    if ("%.0f"):format(value) ~= token then settings.rounded[rounding.magnitude(value)] = true end
+  end
+  if is_standard and (is_coarse or rounding.text(value) ~= token) then
+    note(spellings, parent, key, { value = value, text = token })
+  end
+  return value
+end
+
+local function note_strings(t)
+  local strings, integers = {}, digits[t]
+  for key, item in next, t do
+    if type(item) == "string" and not integers[key] then strings[key] = item end
+  end
+  marks.quoted[t] = strings
+end
+
+---@param settings sediment.json.settings
+---@param deferred any[] parent, key and token of each; the list itself stands in for the number
+local function convert_deferred(settings, deferred)
+  for i = #deferred - 2, 1, -3 do -- The last member of a name counts.
+    local t, key = deferred[i], deferred[i + 1]
+    if rawequal(t[key], deferred) then t[key] = convert(settings, deferred[i + 2], t, key) end
+  end
+  local is_noted = {}
+  for i = 1, #deferred, 3 do
+    local t = deferred[i]
+    if not is_noted[t] then
+      is_noted[t] = true
+      if digits[t] then note_strings(t) end
+      if spellings[t] then long_decimals.note(t) end
+    end
+  end
+end
+
+local function restore_floats(t)
+  for key, spelling in next, spellings[t] or NONE do
+    if t[key] == spelling.value and spelling.text:find "[.eE]" then
+      spelling.value = tonumber(spelling.text) --[[@as number]]
+      t[key] = spelling.value
+    end
+  end
+  for _, item in next, t do
+    if type(item) == "table" then restore_floats(item) end
+  end
+end
+
+---@param settings sediment.json.settings
+---@return fun(text: string): any
+return function(settings)
+  local read, null = core.json_read, settings.cjson.decode "null"
+  local array_meta = getmetatable(settings.cjson.decode "[]")
+
+  local function decode(text)
+    local count = small_integers.value(text)
+    if count then return count end
+    local value, deferred = read(text, null, array_meta, arrays, spellings)
+    if not deferred then return value end
+    if value == nil then error(deferred) end
+    if deferred == true then return convert(settings, value, {}, 1) end
+    convert_deferred(settings, deferred)
+    return value
+  end
+  if not settings.keeps_floats then return decode end
+
+  return function(text)
+    local value = decode(text)
+    if not text:find "%d[.eE]" then return value end
+    if type(value) == "number" then return tonumber(text) or value end
+    if type(value) == "table" then restore_floats(value) end
+    return value
+  end
+end

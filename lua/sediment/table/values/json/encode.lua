@@ -1,0 +1,280 @@
+-- Encodes a table's JSON values, with the digits and the empty arrays that they were decoded from.
+local core = require "sediment.core"
+local long_decimals = require "sediment.serde.json.long_decimals"
+local marks = require "sediment.serde.json.marks"
+local rounding = require "sediment.table.values.rounding"
+local small_integers = require "sediment.table.values.small_integers"
+
+local DEPTH_MAX, SPARSE_SAFE = 1000, 10 -- lua-cjson's defaults
+local EXACT_DIGITS = 15
+local UNESCAPED = { ["\\/"] = "/" }
+local ROUNDED = "cannot write %s exactly: it may be a rounded integer from a JSON value; leave " ..
+  "such a number in the table that it was decoded into, or store it as a string"
+local TWICE = "the object has the member %s twice, as a number and as a string; member names " ..
+  "read back as strings, so index it with strings"
+local MIXED = "the array also has the member %s, so its items would read back under strings; " ..
+  "move them to a table of their own"
+local PROXY = "the table has __pairs, which is not used; copy its members to a plain table"
+local HOLES = "the array has holes, which would read back as null; use strings as keys, or " ..
+  "cjson.null as items"
+local DECIMAL = "a number equals a decimal of its object or array that has more digits than a " ..
+  "Lua number, so its last digits may have changed; store such decimals as strings"
+local BINARY = "a string in a JSON value is not UTF-8, so other JSON parsers reject or change " ..
+  "it; encode binary data as Base64, and do not truncate text inside a character"
+
+local math_type = rawget(math, "type")
+local arrays, digits, quoted, spellings = marks.arrays, marks.digits, marks.quoted, marks.spellings
+local is_coarse, number_text = rounding.is_coarse, rounding.text
+
+--- The encoding of one value. The last three fields cache the functions of their names.
+---@class sediment.json.encoder
+---@field settings sediment.json.settings
+---@field parts string[]
+---@field count integer
+---@field coarse_numbers table<table, table<number, string|boolean>>
+---@field moved_numbers table<table, table<number, string|false>>
+---@field moved_strings table<table, table<string, boolean>>
+
+local function cached(cache, find, t)
+  cache[t] = cache[t] or find(t)
+  return cache[t]
+end
+
+-- ---- numbers ----
+
+--- Finds the coarse numbers of a table by value, since the program may have moved them. If two
+--- integers have the same value, only their keys tell them apart.
+---@param t table
+---@return table<number, string|boolean> the text; for such a pair, whether both are still in place
+local function coarse_numbers(t)
+  local found, moved = {}, {}
+  for key, spelling in next, spellings[t] do
+    local value, text = spelling.value, spelling.text
+    local is_unique = found[value] == nil or found[value] == text
+    found[value] = is_unique and text or true
+    if rawget(t, key) ~= value then moved[value] = true end
+  end
+  for value, text in next, found do
+    if text == true and moved[value] then found[value] = false end
+  end
+  return found
+end
+
+--- The spellings that have left their places, as after table.remove; false if two have one value.
+---@param t table
+---@return table<number, string|false>
+local function moved_numbers(t)
+  local found = {}
+  for key, spelling in next, spellings[t] do
+    local value, text = spelling.value, spelling.text
+    if rawget(t, key) ~= value then
+      found[value] = (found[value] == nil or found[value] == text) and text
+    end
+  end
+  return found
+end
+
+-- Whether the spelling of an integral number may have digits that were rounded away.
+local function has_fraction(text) return (text:find "%.%d*[1-9]" or text:find "[eE]%-") ~= nil end
+
+-- The spelling that was decoded at this place, if the number there still has it.
+local function own_spelling(number, parent, key)
+  local spelling = spellings[parent] and spellings[parent][key]
+  if not spelling or spelling.value ~= number then return nil end
+  if not math_type or math_type(number) == math_type(spelling.value) then return spelling.text end
+  -- The program has assigned it. A spelling such as 2.0 still fits a float.
+  if math_type(number) == "integer" or has_fraction(spelling.text) then return nil end
+  return spelling.text
+end
+
+-- Spells an integral number so that it reads back with its type, unless that would lose digits.
+local function typed_text(number, spelling)
+  if spelling and has_fraction(spelling) then return spelling end
+  if math_type(number) == "integer" then return number_text(number) end
+  if spelling and spelling:find "[.eE]" then return spelling end
+  return ("%.0f.0"):format(number)
+end
+
+local function fine_text(e, number, parent, key, spelling)
+  local is_integral = number % 1 == 0
+  if is_integral and e.settings.keeps_floats then return typed_text(number, spelling) end
+  if spelling then return spelling end
+  -- An integer, or an equal member of an object, is more likely new than moved.
+  local may_have_moved = e.settings.is_strict and not is_integral and type(key) == "number"
+  if not (may_have_moved and spellings[parent]) then return number_text(number) end
+  return cached(e.moved_numbers, moved_numbers, parent)[number] or number_text(number)
+end
+
+local function may_be_rounded(settings, number)
+  if settings.is_strict then return rounding.may_be_id(number) end
+  return settings.rounded[rounding.magnitude(number)]
+end
+
+local function coarse_text(e, number, parent, spelling)
+  local known
+  if spellings[parent] then known = cached(e.coarse_numbers, coarse_numbers, parent)[number] end
+  if type(known) == "string" then return known end
+  if known and spelling then return spelling end
+  if math.abs(number) == math.huge then return e.settings.cjson.encode(number) end
+  if known ~= nil or may_be_rounded(e.settings, number) then
+    error(ROUNDED:format(("%.0f"):format(number)), 0)
+  end
+  return number_text(number)
+end
+
+---@param e sediment.json.encoder
+---@param number number
+---@param parent? table
+---@param key any
+---@return string
+local function encode_number(e, number, parent, key)
+  if number ~= number then return e.settings.cjson.encode(number) end
+  local own = own_spelling(number, parent, key)
+  local spelling, is_guess = long_decimals.spelling(parent, key, number, own)
+  if is_guess then e.settings.warn(DECIMAL) end
+  if is_coarse(number) then return coarse_text(e, number, parent, own) end
+  return fine_text(e, number, parent, key, spelling)
+end
+
+-- ---- strings ----
+
+-- The strings that have left their places, and whether each stood for an integer.
+local function moved_strings(t)
+  local found = {}
+  for place, text in next, quoted[t] do
+    if rawget(t, place) ~= text then found[text] = false end
+  end
+  for place, text in next, digits[t] do
+    if rawget(t, place) ~= text then found[text] = true end
+  end
+  return found
+end
+
+-- Whether a string is in a place that held a large integer, or is one that has moved in its table.
+local function is_integer(e, text, parent, key)
+  local places = digits[parent]
+  if not places or #text <= EXACT_DIGITS or not text:find "^%-?[1-9]%d*$" then return false end
+  if places[key] == text then return true end
+  if quoted[parent][key] == text then return false end
+  local was_integer = cached(e.moved_strings, moved_strings, parent)[text]
+  if was_integer ~= nil then return was_integer end
+  return places[key] ~= nil
+end
+
+-- ---- tables ----
+
+local function is_marked_array(cjson, t, meta)
+  if arrays[t] then return true end
+  if meta == nil then return false end
+  return meta == cjson.array_mt or meta == cjson.empty_array_mt or meta == marks.array_meta
+end
+
+--- The length of a table that is written as an array, by lua-cjson's rules.
+---@param settings sediment.json.settings
+---@param t table
+---@return integer? length
+---@return boolean? is_proxy its items come from __index
+local function array_length(settings, t)
+  local cjson, is_strict, meta = settings.cjson, settings.is_strict, getmetatable(t)
+  if cjson.array_mt and type(meta) == "table" and meta.__len then return meta.__len(t), true end
+  local ignores_members = not is_strict and meta ~= nil and meta == cjson.array_mt
+  local last, count = 0, 0
+  for key in next, t do
+    if type(key) == "number" and key >= 1 and key % 1 == 0 then
+      count = count + 1
+      if key > last then last = key end
+    elseif is_strict and rawget(t, 1) ~= nil then
+      error(MIXED:format(tostring(key)), 0)
+    elseif not ignores_members then
+      return nil
+    end
+  end
+  if is_strict and last > count then error(HOLES, 0) end
+  if last > SPARSE_SAFE and last > 2 * count then
+    error("Cannot serialise table: excessively sparse array", 0)
+  end
+  if last > 0 or is_marked_array(cjson, t, meta) then return last end
+  return nil
+end
+
+local function add(e, text)
+  e.count = e.count + 1
+  e.parts[e.count] = text
+end
+
+local encode
+
+local function encode_array(e, array, length, is_proxy, depth)
+  add(e, "[")
+  for i = 1, length do
+    if i > 1 then add(e, ",") end
+    local item = rawget(array, i)
+    if is_proxy then item = array[i] end
+    encode(e, item, array, i, depth + 1)
+  end
+  add(e, "]")
+end
+
+-- For a member whose name is no string.
+local function converted_name(e, object, name)
+  if type(name) ~= "number" then
+    error("Cannot serialise " .. type(name) .. ": table key must be a number or string", 0)
+  end
+  local text = encode_number(e, name)
+  if rawget(object, text) ~= nil then error(TWICE:format(text), 0) end
+  return text
+end
+
+local function encode_object(e, object, depth)
+  local meta = e.settings.is_strict and getmetatable(object)
+  if type(meta) == "table" and meta.__pairs then error(PROXY, 0) end
+  local quote, separator = e.settings.cjson.encode, "{"
+  for name, item in next, object do
+    add(e, separator)
+    add(e, quote(type(name) == "string" and name or converted_name(e, object, name)))
+    add(e, ":")
+    encode(e, item, object, name, depth + 1)
+    separator = ","
+  end
+  add(e, separator == "{" and "{}" or "}")
+end
+
+---@param e sediment.json.encoder
+---@param value any
+---@param parent? table
+---@param key any
+---@param depth integer
+function encode(e, value, parent, key, depth)
+  local kind = type(value)
+  if kind == "number" then return add(e, encode_number(e, value, parent, key)) end
+  if kind == "string" and is_integer(e, value, parent, key) then return add(e, value) end
+  if kind ~= "table" then return add(e, e.settings.cjson.encode(value)) end
+  if depth > DEPTH_MAX then error(("Cannot serialise, excessive nesting (%d)"):format(depth), 0) end
+  local length, is_proxy = array_length(e.settings, value)
+  if length then return encode_array(e, value, length, is_proxy, depth) end
+  return encode_object(e, value, depth)
+end
+
+---@param settings sediment.json.settings
+---@return fun(value: any): string
+return function(settings)
+  return function(value)
+    local count = small_integers.text(value)
+    if count and settings.keeps_floats and math_type(value) == "float" then return count .. ".0" end
+    if count then return count end
+
+    local e = {
+      settings = settings, parts = {}, count = 0,
+      coarse_numbers = {}, moved_numbers = {}, moved_strings = {},
+    }
+    encode(e, value, nil, nil, 1)
+    local text = table.concat(e.parts)
+    if not (settings.is_private or core.is_utf8(text)) then
+      if settings.is_strict then error(BINARY, 0) end
+      settings.warn(BINARY)
+    end
+    -- lua-cjson escapes every slash, which makes URLs hard to read in a dump.
+    if settings.is_strict and text:find("\\/", 1, true) then text = text:gsub("\\.", UNESCAPED) end
+    return text
+  end
+end

@@ -1,0 +1,49 @@
+-- JSON for `format = "json"`: a value that is decoded, edited and encoded keeps its other members.
+--
+-- Decoded values are plain tables and numbers, as lua-cjson's are. What those cannot express is
+-- noted for each decoded table, for as long as it lives (serde/json/marks.lua).
+--
+-- store:kv is strict: it decodes an integer that Lua would round as a string of its digits, and
+-- rejects what would not read back as it was written. Programs rely on store:table doing neither.
+local decoder = require "sediment.table.values.json.decode"
+local encoder = require "sediment.table.values.json.encode"
+
+local json = {}
+
+--- What the decoder and the encoder of one table share.
+---@class sediment.json.settings
+---@field cjson table
+---@field is_strict? boolean
+---@field keeps_floats? boolean
+---@field is_private? boolean no other parser reads the values, so they need not be UTF-8
+---@field warn fun(problem: string)
+--- The binary magnitudes of the integers that the decoder has rounded. A copy of one is like any
+--- other float, and remembering each would take unbounded memory.
+---@field rounded table<number, true>
+
+local HAS_INTEGERS = rawget(math, "type") ~= nil
+
+local function ignore() end
+
+--- Both functions raise what they cannot convert.
+---@param module table lua-cjson
+---@param is_strict? boolean
+---@param keeps_floats? boolean for a window: 2.0 reads back as a float, whose products do not wrap
+---@param warn? fun(problem: string)
+---@return fun(text: string): any decode
+---@return fun(value: any): string encode
+function json.new(module, is_strict, keeps_floats, warn)
+  local cjson = module.new() -- The program's settings must not change what is stored.
+  if cjson.decode_array_with_array_mt then cjson.decode_array_with_array_mt(true) end
+  local settings = {
+    cjson = cjson,
+    is_strict = is_strict,
+    keeps_floats = keeps_floats and HAS_INTEGERS,
+    is_private = keeps_floats,
+    warn = warn or ignore,
+    rounded = {},
+  }
+  return decoder(settings), encoder(settings)
+end
+
+return json
