@@ -36,6 +36,13 @@ describe("the topic of a dict", function()
     assert.equal("", (select(2, sediment("dump", "--value-format", "string"))))
   end)
 
+  it("has a marked tombstone for a key that flush_expired removes", function()
+    assert(dict:set("old", "v", 1))
+    support.now = support.now + 1000
+    assert.equal(1, dict:flush_expired())
+    assert.same({ { "sediment.expired" } }, support.collect(store:topic("d"):records())[2].headers)
+  end)
+
   it("is not written by put, unless that names a format", function()
     assert(dict:set("k", 1) and dict:set("gone", 1))
     local _, said, status = sediment("put", "k", "0")

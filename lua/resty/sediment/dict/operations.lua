@@ -6,10 +6,13 @@
 local atomic = require "sediment.table.rules.atomic"
 local core = require "sediment.core"
 local encoding = require "resty.sediment.dict.encoding"
+local expired = require "sediment.metadata.expired"
 local room = require "resty.sediment.dict.room"
 local storage = require "resty.sediment.dict.storage"
 
 local operations = {}
+
+local AS_EXPIRY = { headers = expired.HEADERS }
 
 local must, pack, sub = storage.must, encoding.pack, string.sub
 
@@ -36,8 +39,8 @@ local function stored(handle, kind, expires, flags, payload)
   return pack(kind, expires, flags, payload), expires ~= 0 and expires + handle.dict.stale_ms or nil
 end
 
-local function modify(handle, key, decide)
-  local done, message, code = atomic.modify(handle.tbl, key, decide)
+local function modify(handle, key, decide, options)
+  local done, message, code = atomic.modify(handle.tbl, key, decide, options)
   if message and not done then must(nil, message, code) end
 end
 
@@ -48,7 +51,7 @@ local function remove_expired(handle, key, now)
   modify(handle, key, function(current)
     removes = not current or is_expired(current, now)
     if removes then return false end
-  end)
+  end, AS_EXPIRY)
   return removes
 end
 

@@ -24,9 +24,11 @@ end
 ---@param tbl table
 ---@param key string
 ---@param decide sediment.table.decide
+---@param options? table of the append
 ---@return any, any, string?
-function atomic.modify(tbl, key, decide)
-  return apply(write.modify, nil, tbl, key, { method = "modify", decide = decide })
+function atomic.modify(tbl, key, decide, options)
+  local change = { method = "modify", decide = decide, options = options }
+  return apply(write.modify, nil, tbl, key, change)
 end
 
 local function missing(key) return nil, "there is no key " .. shown_key(key), "not_found" end
