@@ -12,19 +12,19 @@ local service = require "sediment.scheduler.service"
 
 local Mirror = service.class "mirror"
 
-local function is_orphaned(job, handles)
+local function is_orphaned(settings, handles)
   for _, store in pairs(handles) do
     if store.closed or store.plain and core.life(store.plain).closed then return true end
   end
-  return Connections.is_orphaned(job)
+  return Connections.is_orphaned(settings)
 end
 
-function Mirror:__tostring() return ("sediment.mirror (%s)"):format(self.job.topic) end
+function Mirror:__tostring() return ("sediment.mirror (%s)"):format(self.settings.topic) end
 
 local function new(given, host_scheduler)
-  local job, runtime = options.take(given, host_scheduler)
+  local settings, runtime = options.take(given, host_scheduler)
   local scheduler = runtime.scheduler
-  for _, side in ipairs { job.source, job.target } do
+  for _, side in ipairs { settings.source, settings.target } do
     if address.is_cluster(side.path) then
       -- Without the module, `open` says what to install.
       if not pcall(require, "sediment.kafka.core") then return new_open()(side.path) end
@@ -33,17 +33,17 @@ local function new(given, host_scheduler)
   end
   local engine, message, code ---@type any, string?, string?
   if runtime.is_threaded then
-    engine, message, code = Worker.start(job, scheduler --[[@as sediment.scheduler]])
+    engine, message, code = Worker.start(settings, scheduler --[[@as sediment.scheduler]])
   else
-    engine = Engine.new(job, scheduler)
+    engine = Engine.new(settings, scheduler)
   end
   if not engine then return nil, message, code end
   local stats = { state = "standby", records = 0, errors = 0, lost = 0, rejected = 0 }
   stats.warnings = {}
   local self = setmetatable({
-    job = job, engine = engine, scheduler = scheduler or Scheduler.blocking, name = job.name,
-    label = ("mirror '%s' of %s"):format(job.name, job.topic), owns_scheduler = runtime.is_owned,
-    is_orphaned = function() return is_orphaned(job, runtime.handles) end,
+    settings = settings, engine = engine, scheduler = scheduler or Scheduler.blocking, name = settings.name,
+    label = ("mirror '%s' of %s"):format(settings.name, settings.topic), owns_scheduler = runtime.is_owned,
+    is_orphaned = function() return is_orphaned(settings, runtime.handles) end,
   }, Mirror)
   if runtime.is_threaded then engine.is_over = function() return service.is_over(self) end end
   return service.start(self, stats)

@@ -27,7 +27,7 @@ end
 --- Returns that text, if a commit has written to the target's topic.
 ---@param target sediment.mirror.target
 ---@param written any the first result of Target:commit
----@param places table<integer, sediment.mirror.place> as committed
+---@param places table<integer, sediment.mirror.partition> as committed
 ---@param bytes integer of the commit
 ---@return string?
 function landmark.choose(target, written, places, bytes)

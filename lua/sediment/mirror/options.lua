@@ -1,4 +1,4 @@
--- Turns the options of sediment.mirror into a job. Usage errors are raised without a position.
+-- Turns the options of sediment.mirror into a settings. Usage errors are raised without a position.
 local Placeholders = require "sediment.changelog.placeholders"
 local Scheduler = require "sediment.scheduler"
 local address = require "sediment.base.address"
@@ -170,7 +170,7 @@ end
 
 ---@param given sediment.mirror_options
 ---@param host_scheduler? sediment.scheduler
----@return sediment.mirror.job, sediment.mirror.runtime
+---@return sediment.mirror.settings, sediment.mirror.runtime
 function options.take(given, host_scheduler)
   check_values(given)
   local source, source_handle = side_of(given, "source")
@@ -180,7 +180,7 @@ function options.take(given, host_scheduler)
   if scheduler then scheduler:check_forked "mirror" end
   local has_cluster = address.is_cluster(source.path) or address.is_cluster(target.path)
   local is_threaded = scheduler ~= nil and has_cluster
-  local job = {
+  local settings = {
     source = source, target = target, topic = given.topic, source_id = given.source_id,
     target_topic = given.target_topic or given.topic, dead_letter = given.dead_letter,
     name = given.name or given.source_id or "sediment-mirror",
@@ -190,14 +190,14 @@ function options.take(given, host_scheduler)
     linger_ms = given.linger_ms or LINGER_MS, state_dir = target.options.state_dir
     or source.options.state_dir,
   }
-  local has_lock = not address.is_cluster(target.path) or job.state_dir
+  local has_lock = not address.is_cluster(target.path) or settings.state_dir
     or not (address.is_cluster(source.path) or source.options.readonly)
   if host_scheduler and not has_lock then
     reject "the workers need a writable directory to elect one; open the target with state_dir"
   end
   settle_side(source, source_handle, scheduler, is_threaded)
   settle_side(target, target_handle, scheduler, is_threaded)
-  return job, {
+  return settings, {
     scheduler = scheduler, is_owned = is_owned, is_threaded = is_threaded,
     handles = { source_handle, target_handle },
   }

@@ -33,7 +33,7 @@ local function thin(list, low, high)
 end
 
 --- Adds the records of a buffer, which follow those that `place` has.
----@param place sediment.mirror.place
+---@param place sediment.mirror.partition
 ---@param records any
 ---@param start integer the log start
 ---@param keeps_digest boolean whether the digest of all records can be of use
@@ -59,7 +59,7 @@ end
 --- Whether a log has another record than was sampled. It reads at most `most` of them.
 ---@param log table
 ---@param p integer
----@param place sediment.mirror.place
+---@param place sediment.mirror.partition
 ---@param most integer
 ---@return boolean
 function samples.differ(log, p, place, most)
@@ -76,7 +76,7 @@ end
 --- Whether a log has exactly the records that were read; nil if that cannot be told.
 ---@param log table
 ---@param p integer
----@param place sediment.mirror.place
+---@param place sediment.mirror.partition
 ---@param pace fun(bytes: integer)
 ---@return boolean?
 function samples.has_all(log, p, place, pace)

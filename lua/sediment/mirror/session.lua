@@ -29,7 +29,7 @@ local REJECTIONS = {
 }
 
 ---@class sediment.mirror.session
----@field job sediment.mirror.job
+---@field settings sediment.mirror.settings
 ---@field source sediment.mirror.source
 ---@field target sediment.mirror.target
 ---@field arrivals sediment.mirror.progress.target_check
@@ -72,10 +72,10 @@ local function swap_sent(places, expected)
 end
 
 local function save(self)
-  local expected = self.arrivals:expect(self.chunk)
-  swap_sent(self.state.places, expected)
-  local text = progress.encode(self.state)
-  self.target.ledger:put(self.chunk, "", text)
+  local expected = self.target_check:expect(self.chunk)
+  swap_sent(self.progress.partitions, expected)
+  local text = progress.encode(self.progress)
+  self.target.progress_topic:put(self.chunk, "", text)
   -- A local source deletes what is mirrored. A cluster keeps it, so the end of the pass can sync.
   local may_lose = self.source.is_cluster and self.cursor ~= nil and self.cursor < #self.ends
   crash_points.reach "mirror.commit"
@@ -86,29 +86,29 @@ local function save(self)
   self.chunk:clear()
   self.sender:settle(not done)
   if not done then
-    swap_sent(self.state.places, expected)
+    swap_sent(self.progress.partitions, expected)
     return nil, message, code, is_unknown
   end
-  self.arrivals:committed(done, expected)
+  self.target_check:committed(done, expected)
   self.saved, self.saved_ms, self.is_changed = text, core.monotonic_ms(), false
   self.is_unseen = self.target.is_cluster and not self.is_awaited
   for _, notice in ipairs(self.notices) do self.notify(notice) end
   self.notices = {}
-  if self.state.landmark then return true end
+  if self.progress.landmark then return true end
   -- Its offset is known only now, so it takes a commit of its own.
-  self.state.landmark = landmark.choose(self.target, done, self.state.places, bytes)
-  return not self.state.landmark or must(save(self))
+  self.progress.landmark = landmark.choose(self.target, done, self.progress.partitions, bytes)
+  return not self.progress.landmark or must(save(self))
 end
 
---- `fields` has the job, both sides, `notify`, `warn`, `sleep` and `pace`.
+--- `fields` has the settings, both sides, `notify`, `warn`, `sleep` and `pace`.
 ---@param fields table
 ---@return sediment.mirror.session
 function Session.new(fields)
   local self = setmetatable(fields, Session)
   self.chunk, self.piece, self.room, self.notices = Chunk.new(), core.buffer(), ANY_COUNT, {}
-  self.arrivals, self.moved_ms = Arrivals.new(self.target), core.wall_ms()
+  self.target_check, self.moved_ms = Arrivals.new(self.target), core.wall_ms()
   self.pause_ms = 0
-  self.sender = self.job.changelog and RowSender.new(self, save) or RecordSender.new(self)
+  self.sender = self.settings.changelog and RowSender.new(self, save) or RecordSender.new(self)
   self.refreshed_ms = core.monotonic_ms()
   self.verified_ms, self.stepped_ms, self.surveyed_ms = self.refreshed_ms, self.refreshed_ms, 0
   return self
@@ -117,12 +117,12 @@ end
 --- Returns false while the progress cannot be read yet.
 ---@return boolean
 function Session:begin()
-  if not self.target.ledger:is_ready() then return false end
-  local text = self.target.ledger:get ""
-  self.state, self.saved_ms = resume.progress(self, text), core.monotonic_ms()
-  self.target.copied = progress.copied(self.state)
+  if not self.target.progress_topic:is_ready() then return false end
+  local text = self.target.progress_topic:get ""
+  self.progress, self.saved_ms = resume.progress(self, text), core.monotonic_ms()
+  self.target.copied = progress.copied(self.progress)
   self.sender:begin()
-  self.saved = progress.encode(self.state)
+  self.saved = progress.encode(self.progress)
   if self.saved ~= text then must(save(self)) end
   return true
 end
@@ -130,8 +130,8 @@ end
 -- ---- reading ----
 
 local function skip_lost(self, p, start)
-  local state, source = self.state, self.source
-  local place = state.places[p]
+  local state, source = self.progress, self.source
+  local place = state.partitions[p]
   if source.config["cleanup.policy"]:find "delete" then
     state.lost = state.lost + start - place.position
     table.insert(self.notices, LOST:format(place.position, start - 1, source.log.name, p))
@@ -154,21 +154,21 @@ end
 ---@param bytes_left integer
 ---@return integer?, boolean?
 function Session:read_piece(p, bytes_left)
-  local state, chunk, piece, source = self.state, self.chunk, self.piece, self.source
-  local position = state.places[p].position
+  local state, chunk, piece, source = self.progress, self.chunk, self.piece, self.source
+  local position = state.partitions[p].position
   piece:clear()
-  local bytes, is_over, has_missed = source:read(p, state.places[p], self.ends[p + 1], piece,
+  local bytes, is_over, has_missed = source:read(p, state.partitions[p], self.ends[p + 1], piece,
     math.min(self.room - chunk.count, ANY_COUNT), math.min(bytes_left, PIECE_BYTES))
   if not bytes then return skip_lost(self, p, is_over) end
   if source.is_unverified then progress.doubt_source(state) end
   source.is_unverified = false
   state.reconcile = state.reconcile or has_missed and "keys" or nil
-  self.is_changed = self.is_changed or state.places[p].position > position
+  self.is_changed = self.is_changed or state.partitions[p].position > position
   return bytes, is_over --[[@as boolean]]
 end
 
 local function fill_chunk(self, bytes_most)
-  local chunk, places = self.chunk, self.state.places
+  local chunk, places = self.chunk, self.progress.partitions
   while self.cursor < #self.ends and chunk.count < self.room and chunk.bytes < bytes_most
     and not chunk.is_full do
     local p = self.cursor
@@ -183,7 +183,7 @@ end
 -- ---- rejected records ----
 
 local function send_dead_letter(self, message, code)
-  if self.job.dead_letter then
+  if self.settings.dead_letter then
     letters.add(self, self.head, message)
     local done, failure, why, is_unknown = save(self)
     if done or is_unknown or not REJECTIONS[why] then return must(done, failure, why) end
@@ -197,7 +197,7 @@ local function read_again(self, cursor, room)
   self.source:stop_reading()
   self.chunk:clear()
   self.sender:settle(true)
-  self.state, self.notices = progress.decode(self.saved), {}
+  self.progress, self.notices = progress.decode(self.saved), {}
   self.cursor, self.room = cursor, room
 end
 
@@ -218,8 +218,8 @@ end
 local function refresh(self)
   self.refreshed_ms = core.monotonic_ms()
   self.source:refresh(self.is_awaited)
-  self.arrivals:check(self.state)
-  return not self.state.places[self.source.count]
+  self.target_check:check(self.progress)
+  return not self.progress.partitions[self.source.count]
 end
 
 local function seems_reloaded(self, now)
@@ -228,7 +228,7 @@ local function seems_reloaded(self, now)
     return false
   end
   local before = self.recent
-  self.recent, self.surveyed_ms = self.source:recent(self.state.places, self.moved_ms), now
+  self.recent, self.surveyed_ms = self.source:recent(self.progress.partitions, self.moved_ms), now
   return self.recent ~= "" and self.recent ~= before
 end
 
@@ -239,7 +239,7 @@ local function is_same_on_cluster(self, is_shorter)
   local was_away = now - self.stepped_ms >= REFRESH_MS + self.pause_ms
   local is_due = now - self.verified_ms >= (self.is_awaited and REFRESH_MS or VERIFY_MS)
   if not (is_shorter or was_away or is_due or seems_reloaded(self, now)) then return true end
-  for p, place in pairs(self.state.places) do
+  for p, place in pairs(self.progress.partitions) do
     local verdict = self.source:judge(p, place)
     if verdict == "other" or verdict == "rewound" then return false end
   end
@@ -256,7 +256,7 @@ local function check_in_place(self, log)
 end
 
 local function begin_pass(self)
-  local source, places = self.source, self.state.places
+  local source, places = self.source, self.progress.partitions
   check_in_place(self, source.log)
   check_in_place(self, self.target.log)
   local idle_ms = source.is_cluster and not self.is_awaited and REFRESH_POLLS * self.pause_ms or 0
@@ -312,7 +312,7 @@ function Session:step(bytes_most)
   self.cursor, self.oldest_ms = nil, nil
   if bytes < PIECE_BYTES then self.chunk:clear(true) end
   local compare = self.sender.compare
-  local is_complete = not self.is_held and (not self.state.reconcile or compare(self, save))
+  local is_complete = not self.is_held and (not self.progress.reconcile or compare(self, save))
   self.sender:report()
   return bytes, is_complete
 end

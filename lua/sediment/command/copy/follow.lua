@@ -46,9 +46,9 @@ function follow.is_wanted(given)
     or false
 end
 
-local function job_of(given, configs)
+local function settings_of(given, configs)
   local registry = registry_option.options(given)
-  local ok, job = pcall(options.take, {
+  local ok, settings = pcall(options.take, {
     source = given.source, target = given.target, topic = given.topic, name = given.name,
     target_topic = given.target_topic, source_id = given.source_id, dead_letter = given.dead_letter,
     config = { replication = given.replication }, changelog = given.changelog,
@@ -57,12 +57,12 @@ local function job_of(given, configs)
     source_options = { background = false }, target_options = { background = given.follow == true },
   })
   if not ok then
-    return nil, (tostring(job):match "%((.*)%)$" or job):gsub("^dead_letter", "--dead-letter")
+    return nil, (tostring(settings):match "%((.*)%)$" or settings):gsub("^dead_letter", "--dead-letter")
   end
   for _, role in ipairs { "source", "target" } do
-    job[role].open = configs[role] and configs[role].open
+    settings[role].open = configs[role] and configs[role].open
   end
-  return job
+  return settings
 end
 
 -- Returns the failure that ends the command, if this step has one.
@@ -102,12 +102,12 @@ function follow.execute(given, configs)
   if given.group[1] then
     return nil, "--group cannot be used with --follow, --source-id or --changelog", "usage"
   end
-  local job, problem = job_of(given, configs)
-  if not job then return nil, problem, "usage" end
-  local engine = Engine.new(job)
+  local settings, problem = settings_of(given, configs)
+  if not settings then return nil, problem, "usage" end
+  local engine = Engine.new(settings)
   local message, code = shared_tables.finally(function()
     local target = engine.connections.stores.target
-    if target then shared_tables.update("copy", target, { job.target_topic, job.dead_letter }) end
+    if target then shared_tables.update("copy", target, { settings.target_topic, settings.dead_letter }) end
   end, run, engine, given)
   local stats = engine:close().stats
   if message then return nil, message, code end

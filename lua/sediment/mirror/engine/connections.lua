@@ -26,7 +26,7 @@ local SETTINGS = {
 ---@field open? function replaces sediment.open
 
 ---@class sediment.mirror.engine.connections
----@field job sediment.mirror.job
+---@field settings sediment.mirror.settings
 ---@field scheduler sediment.scheduler
 ---@field stores table<string, any> by role
 ---@field locks table<string, any>
@@ -36,28 +36,28 @@ local SETTINGS = {
 local Connections = {}
 Connections.__index = Connections
 
----@param job sediment.mirror.job
+---@param settings sediment.mirror.settings
 ---@param scheduler sediment.scheduler
 ---@return sediment.mirror.engine.connections
-function Connections.new(job, scheduler)
-  local self = { job = job, scheduler = scheduler, stores = {}, locks = {} }
-  self.is_readonly = job.source.options.readonly
+function Connections.new(settings, scheduler)
+  local self = { settings = settings, scheduler = scheduler, stores = {}, locks = {} }
+  self.is_readonly = settings.source.options.readonly
   return setmetatable(self, Connections)
 end
 
 local function open_cluster(self, side, role)
-  local given, settings = side.options, {}
-  for name, value in pairs(SETTINGS) do settings[name] = value end
-  for name, value in pairs(given.options or {}) do settings[name] = value end
-  if role == "target" and self.batch_size then settings["batch.size"] = self.batch_size end
-  if role == "target" and not (settings["compression.codec"] or settings["compression.type"]) then
-    settings["compression.codec"] = self.job.codec
+  local given, client = side.options, {}
+  for name, value in pairs(SETTINGS) do client[name] = value end
+  for name, value in pairs(given.options or {}) do client[name] = value end
+  if role == "target" and self.batch_size then client["batch.size"] = self.batch_size end
+  if role == "target" and not (client["compression.codec"] or client["compression.type"]) then
+    client["compression.codec"] = self.settings.codec
   end
   local slow_ms = not given.timeout_ms and self.slow_ms
   for _, name in ipairs(slow_ms and { "socket.timeout.ms", "transaction.timeout.ms" } or {}) do
-    settings[name] = (given.options or {})[name] or slow_ms
+    client[name] = (given.options or {})[name] or slow_ms
   end
-  local options = { options = settings, timeout_ms = given.timeout_ms or slow_ms or TIMEOUT_MS }
+  local options = { options = client, timeout_ms = given.timeout_ms or slow_ms or TIMEOUT_MS }
   options.readonly = role == "source" or given.readonly
   local store, message, code = (side.open or plain_open)(side.path, options)
   if store and not given.timeout_ms then require("sediment.kafka.core").allow_transfers(store) end
@@ -83,17 +83,17 @@ end
 ---@param role "source"|"target"
 ---@return any
 function Connections:store(role)
-  local side = self.job[role]
+  local side = self.settings[role]
   local open = address.is_cluster(side.path) and open_cluster or open_local
   self.stores[role] = self.stores[role] or side.store or must(open(self, side, role))
   return self.stores[role]
 end
 
---- Whether the program has closed a store of its own that the job uses.
----@param job sediment.mirror.job
+--- Whether the program has closed a store of its own that the settings uses.
+---@param settings sediment.mirror.settings
 ---@return boolean
-function Connections.is_orphaned(job)
-  local source, target = job.source.store, job.target.store
+function Connections.is_orphaned(settings)
+  local source, target = settings.source.store, settings.target.store
   return source and core.life(source).closed or target and core.life(target).closed or false
 end
 
@@ -101,7 +101,7 @@ end
 ---@return any, ("source"|"target")?
 function Connections:home()
   for _, role in ipairs { "source", "target" } do
-    local store = not address.is_cluster(self.job[role].path) and self:store(role)
+    local store = not address.is_cluster(self.settings[role].path) and self:store(role)
     if store and not (role == "source" and self.is_readonly) then return store, role end
   end
 end
@@ -114,39 +114,39 @@ local function lock(self, slot, store, name)
   return code ~= "busy" and must(self.locks[slot], message, code) ~= nil
 end
 
-local function target_lock(job)
-  return "\0mirror to " .. Target.key_of(job.target_topic, job.source_id)
+local function target_lock(settings)
+  return "\0mirror to " .. Target.key_of(settings.target_topic, settings.source_id)
 end
 
 --- Returns false while another process of this machine runs the mirror.
 ---@return boolean
 function Connections:lead()
-  local job = self.job
+  local settings = self.settings
   local store, role = self:home()
   if role == "source" then
-    return lock(self, role, store, "\0mirror of " .. job.topic .. "/" .. job.name)
+    return lock(self, role, store, "\0mirror of " .. settings.topic .. "/" .. settings.name)
   end
-  if role then return lock(self, role, store, target_lock(job)) end
-  if not job.state_dir then return true end
-  self.stores.state = self.stores.state or must(plain_open(job.state_dir, { background = false }))
-  return lock(self, "state", self.stores.state, target_lock(job) .. " " .. job.target.path)
+  if role then return lock(self, role, store, target_lock(settings)) end
+  if not settings.state_dir then return true end
+  self.stores.state = self.stores.state or must(plain_open(settings.state_dir, { background = false }))
+  return lock(self, "state", self.stores.state, target_lock(settings) .. " " .. settings.target.path)
 end
 
 --- Returns the target's store. A local one has a lock, where a cluster has a transactional id.
 ---@return any
 function Connections:target()
-  local job, store = self.job, self:store "target"
-  if address.is_cluster(job.target.path) or lock(self, "target", store, target_lock(job)) then
+  local settings, store = self.settings, self:store "target"
+  if address.is_cluster(settings.target.path) or lock(self, "target", store, target_lock(settings)) then
     return store
   end
   errors.fail("busy", "another mirror with the same source id writes to topic '%s'",
-    job.target_topic)
+    settings.target_topic)
 end
 
 local function close(self, role)
   local store = self.stores[role]
   self.stores[role] = nil
-  if store and store ~= (self.job[role] or {}).store then pcall(store.close, store) end
+  if store and store ~= (self.settings[role] or {}).store then pcall(store.close, store) end
 end
 
 --- A transfer that times out starts again from its first byte, so on a link that others use too it
@@ -159,7 +159,7 @@ end
 --- Closes the clusters' clients. A new producer knows nothing of a failed transaction.
 function Connections:disconnect()
   for _, role in ipairs { "source", "target" } do
-    if address.is_cluster(self.job[role].path) then close(self, role) end
+    if address.is_cluster(self.settings[role].path) then close(self, role) end
   end
 end
 

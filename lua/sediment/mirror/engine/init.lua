@@ -26,7 +26,7 @@ local CARRIED = { "records", "errors", "lost", "rejected", "success_ms", "lag", 
 -- No retry repairs these. A mirror retries all other lasting failures too.
 local FATAL = { exists = true, corrupt = true, unsupported = true, readonly = true, usage = true }
 
----@class sediment.mirror.job
+---@class sediment.mirror.settings
 ---@field source sediment.mirror.side
 ---@field target sediment.mirror.side
 ---@field topic string
@@ -50,7 +50,7 @@ local FATAL = { exists = true, corrupt = true, unsupported = true, readonly = tr
 ---@field completed integer the last of them that left the target complete
 
 ---@class sediment.mirror.engine
----@field job sediment.mirror.job
+---@field settings sediment.mirror.settings
 ---@field scheduler sediment.scheduler
 ---@field connections sediment.mirror.engine.connections
 ---@field session? sediment.mirror.session
@@ -68,17 +68,17 @@ local FATAL = { exists = true, corrupt = true, unsupported = true, readonly = tr
 local Engine = {}
 Engine.__index = Engine
 
----@param job sediment.mirror.job
+---@param settings sediment.mirror.settings
 ---@param scheduler? sediment.scheduler
 ---@return sediment.mirror.engine
-function Engine.new(job, scheduler)
+function Engine.new(settings, scheduler)
   scheduler = scheduler or Scheduler.blocking
   local self = setmetatable({
     warnings = Warnings.new(),
-    job = job, scheduler = scheduler, connections = Connections.new(job, scheduler),
+    settings = settings, scheduler = scheduler, connections = Connections.new(settings, scheduler),
     token = errors.must(core.random_id()), notices = {}, passes = 0, completed = 0, failures = 0,
     began_ms = 0, chunk_bytes = MIB, reported_ms = -HEARTBEAT_MS,
-    stats = { name = job.name, state = "standby", records = 0, errors = 0, lost = 0, rejected = 0 },
+    stats = { name = settings.name, state = "standby", records = 0, errors = 0, lost = 0, rejected = 0 },
   }, Engine)
   self.retry = Retry.new("mirror", function(message) table.insert(self.notices, message) end)
   return self
@@ -88,7 +88,7 @@ end
 
 local function session_fields(self)
   local scheduler, pacer = self.scheduler, self.scheduler:pacer(true)
-  local fields = { job = self.job, sent_before = self.stats.records }
+  local fields = { settings = self.settings, sent_before = self.stats.records }
   function fields.notify(message) table.insert(self.notices, message) end
   function fields.warn(name, message) self.warnings:set(name, message, self.notices) end
   function fields.sleep(ms)
@@ -107,7 +107,7 @@ end
 local function end_session(self)
   if self.source then pcall(self.source.close, self.source) end
   if self.session then
-    self.owned = self.session.target.ledger.written or self.owned
+    self.owned = self.session.target.progress_topic.written or self.owned
     self.session:close()
   end
   self.session, self.source = nil, nil
@@ -115,13 +115,13 @@ local function end_session(self)
 end
 
 local function open_session(self)
-  local job, connections, fields = self.job, self.connections, session_fields(self)
-  local source = Source.open(connections:store "source", job.source.path, job.topic)
+  local settings, connections, fields = self.settings, self.connections, session_fields(self)
+  local source = Source.open(connections:store "source", settings.source.path, settings.topic)
   self.source = source
-  local target = Target.open(connections:target(), source, job, fields)
-  local is_same = source.is_cluster and target.is_cluster and job.topic == job.target_topic
+  local target = Target.open(connections:target(), source, settings, fields)
+  local is_same = source.is_cluster and target.is_cluster and settings.topic == settings.target_topic
     and source.id == Source.cluster_id(target.store) or source.id == target.log:id()
-    and core.real_path(job.source.path) == core.real_path(job.target.path)
+    and core.real_path(settings.source.path) == core.real_path(settings.target.path)
   if is_same then errors.fail("usage", "the source and the target are the same topic") end
   -- A broker applies max.message.bytes to whole batches.
   local limit = target.is_cluster and math.max(1, target.config["max.message.bytes"]) or BATCH_BYTES
@@ -130,10 +130,10 @@ local function open_session(self)
     end_session(self)
     return open_session(self)
   end
-  if self.owned then self.owned = target.ledger:check_owner(self.token, self.owned) end
+  if self.owned then self.owned = target.progress_topic:check_owner(self.token, self.owned) end
   self.is_fenced = self.owned == false
   if self.is_fenced then errors.fail("fenced", TAKEN_OVER, target.name) end
-  self.owned = target.ledger:claim(self.token)
+  self.owned = target.progress_topic:claim(self.token)
   fields.source, fields.target = source, target
   return Session.new(fields)
 end
@@ -142,7 +142,7 @@ end
 local function lead(self)
   local store, role = self.connections:home()
   self.retry.store = store
-  self.reporter = self.reporter or role and Reporter.new(store, role, self.job)
+  self.reporter = self.reporter or role and Reporter.new(store, role, self.settings)
   local is_leader, reporter, stats = self.connections:lead(), self.reporter, self.stats
   if self.is_leader then return true end
   local last = reporter and reporter:read()
@@ -154,7 +154,7 @@ local function lead(self)
   -- Release 0.3.0 has saved a relative path if the directory was missing.
   if last and last.peer ~= reporter.peer and last.records > 0 then
     local is_other = role == "source" and (last.peer:find "^/" or last.peer:find "://")
-    self.warnings:set("name", is_other and RENAMED:format(self.job.name, last.peer) or nil,
+    self.warnings:set("name", is_other and RENAMED:format(self.settings.name, last.peer) or nil,
       self.notices)
     stats.records = 0
   end
@@ -177,7 +177,7 @@ local function note_progress(self)
   stats.lag, stats.oldest_ms = 0, session.oldest_ms
   for i, log_end in ipairs(session.cursor and session.ends or {}) do
     stats.lag =
-      stats.lag + math.max(0, log_end - (state.places[i - 1] or { position = 0 }).position)
+      stats.lag + math.max(0, log_end - (state.partitions[i - 1] or { position = 0 }).position)
   end
 end
 
@@ -230,7 +230,7 @@ local function work(self, is_awaited)
     self.session = open_session(self)
   end
   local session = self.session --[[@as sediment.mirror.session]]
-  if not (session.state or session:begin()) then return IDLE_MS end
+  if not (session.progress or session:begin()) then return IDLE_MS end
   -- Steps between two polls of a wide topic keep the status fresh, and notice a caller that waits.
   local rest_ms = session.stepped_ms + session.pause_ms - core.monotonic_ms()
   if session.pause_ms > LONGEST_IDLE_MS and rest_ms > 0 and not is_awaited then
@@ -243,19 +243,19 @@ local function work(self, is_awaited)
   local took_ms = core.monotonic_ms() - self.began_ms
   if bytes > 0 and took_ms < FAST_MS then self.connections:allow_time(false) end
   tune(self, bytes, took_ms)
-  session.target.ledger:renew(session.saved)
+  session.target.progress_topic:renew(session.saved)
   set_state(self, "running")
   self.failures, self.stats.success_ms = 0, core.wall_ms()
   self.is_idle = bytes == 0 and not session.cursor
   if is_complete then self.completed = self.passes end
   if session.cursor or session.is_held and bytes > 0 then return 0 end
   if self.is_idle and self.source.is_cluster then
-    local poll_ms = idle_polls.interval_ms(self.job.topic, self.source.count)
+    local poll_ms = idle_polls.interval_ms(self.settings.topic, self.source.count)
     local is_urgent = is_awaited or session.is_held
     return is_urgent and IDLE_MS or math.max(IDLE_MS, poll_ms)
   end
   self.is_idle = self.is_idle and not is_awaited
-  return self.is_idle and 1 or math.max(1, self.job.linger_ms - took_ms)
+  return self.is_idle and 1 or math.max(1, self.settings.linger_ms - took_ms)
 end
 
 local function fail(self, raised)
@@ -277,7 +277,7 @@ local function fail(self, raised)
   end_session(self)
   self.failures, self.is_idle, self.is_changed = self.failures + 1, false, true
   local is_routine =
-    code == "resync" and self.failures <= 2 or Connections.is_orphaned(self.job)
+    code == "resync" and self.failures <= 2 or Connections.is_orphaned(self.settings)
     or code == "closed" and (self.is_stopping or self.scheduler:stopping())
   if not is_routine then
     self.stats.errors = self.stats.errors + 1

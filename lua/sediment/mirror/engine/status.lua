@@ -23,17 +23,17 @@ Reporter.__index = Reporter
 
 ---@param store any
 ---@param role "source"|"target"
----@param job sediment.mirror.job
+---@param settings sediment.mirror.settings
 ---@return sediment.mirror.engine.status
-function Reporter.new(store, role, job)
+function Reporter.new(store, role, settings)
   local is_source = role == "source"
-  local group = is_source and job.name or job.name .. ".status"
-  local peer = is_source and mirror_status.peer(job.target.path, job.target_topic)
-    or mirror_status.peer(job.source.path, job.topic)
+  local group = is_source and settings.name or settings.name .. ".status"
+  local peer = is_source and mirror_status.peer(settings.target.path, settings.target_topic)
+    or mirror_status.peer(settings.source.path, settings.topic)
   return setmetatable({
-    store = store, role = role, group = group, topic = is_source and job.topic or job.target_topic,
+    store = store, role = role, group = group, topic = is_source and settings.topic or settings.target_topic,
     peer = peer, commits = offsets.of_group(store, group),
-    source_id = job.source_id or "", home = mirror_status.home(job[role].path),
+    source_id = settings.source_id or "", home = mirror_status.home(settings[role].path),
   }, Reporter)
 end
 
@@ -53,7 +53,7 @@ end
 local function offset_of(self, topic, p, state)
   local id = core.topic_id(topic)
   if self.role == "target" then return must(topic:latest(p)) end
-  if state and state.places[p] then return state.places[p].position end
+  if state and state.partitions[p] then return state.partitions[p].position end
   local commit = must(self.commits:get(self.topic, p, id))
   return commit and commit.offset or 0
 end

@@ -25,14 +25,14 @@ function Worker.serve(method, argument)
 end
 
 --- Returns an object with the engine's methods, which yield.
----@param job sediment.mirror.job
+---@param settings sediment.mirror.settings
 ---@param scheduler sediment.scheduler
 ---@return any worker, string? message, string? code
-function Worker.start(job, scheduler)
+function Worker.start(settings, scheduler)
   local kafka = require "sediment.kafka.core"
   local agent, message, code = kafka.agent(package.path, package.cpath, scheduler.poller:open())
   local ticket
-  if agent then ticket, message, code = kafka.ask(agent, nil, "mirror", "start", job) end
+  if agent then ticket, message, code = kafka.ask(agent, nil, "mirror", "start", settings) end
   if not ticket then return nil, message, code end
   return (setmetatable({ kafka = kafka, agent = agent, scheduler = scheduler }, Worker))
 end

@@ -73,7 +73,7 @@ local function adopt_places(session, state, journal, from)
     places[p] = place_after(source.log, p, partition.state)
     copied[p + 1] = ("%.0f"):format(partition.state.at)
   end
-  for p, place in pairs(places) do state.places[p] = place end
+  for p, place in pairs(places) do state.partitions[p] = place end
   state.copied = table.concat(copied, ",")
   state.reconcile = source.is_compacted and "keys" or nil
   return true
@@ -133,14 +133,14 @@ function adoption.skip_seed(session, state)
     errors.fail("exists", UNMARKED, source.log.name)
   end
   for p, offset in pairs(way_back and progress.copied(way_back) or {}) do
-    local place = state.places[p] or { position = 0 }
+    local place = state.partitions[p] or { position = 0 }
     place.position = math.max(place.position, offset)
   end
   local copies = not (way_back and way_back.copied) and copy_to(source.log) or nil
   local is_seed = copies and is_copy_of_target(session, copies)
   if copies and is_seed == nil then session.warn("repeated", SEED:format(source.log.name)) end
   for p, copy in pairs(is_seed and copies or {}) do
-    state.places[p].position = math.max(state.places[p].position, copy.at)
+    state.partitions[p].position = math.max(state.partitions[p].position, copy.at)
   end
   state.mutual = state.mutual or is_seed and 1 or nil
 end
@@ -185,7 +185,7 @@ function adoption.skip_common(session, state)
   local has_any, is_unsure = false, false
   for p = 0, math.min(source.count, target.log:count()) - 1 do
     local common, may_share = common_end(session, p)
-    if common > 0 then state.places[p].position = math.max(state.places[p].position, common) end
+    if common > 0 then state.partitions[p].position = math.max(state.partitions[p].position, common) end
     copied[p + 1], has_any = ("%.0f"):format(common), has_any or common > 0
     is_unsure = is_unsure or may_share and common < math.min(source.log:latest(p),
       target.log:latest(p))

@@ -4,7 +4,7 @@ local errors = require "sediment.base.errors"
 
 local progress = {}
 
----@class sediment.mirror.place
+---@class sediment.mirror.partition
 ---@field position integer the next offset to read
 ---@field checked integer a purged tombstone below this offset was not missed
 ---@field read_ms integer when the position was last known to be the log end
@@ -45,7 +45,7 @@ local progress = {}
 ---@field skipped? string digests of the keys whose last event is a dead letter
 ---@field path? string a digest of the source's directory or address
 ---@field moves? integer 1 if the events of a row may be in several partitions
----@field places table<integer, sediment.mirror.place> by partition
+---@field places table<integer, sediment.mirror.partition> by partition
 
 local HEAD = "mirror 1"
 local UNREADABLE = "the mirror's progress in the target is corrupt, or of a later release"
@@ -88,7 +88,7 @@ end
 ---@return string
 function progress.encode(state)
   local lines, p = { HEAD, line_of(state, FIELDS) }, 0
-  while state.places[p] do lines[#lines + 1], p = line_of(state.places[p], PLACE), p + 1 end
+  while state.partitions[p] do lines[#lines + 1], p = line_of(state.partitions[p], PLACE), p + 1 end
   return table.concat(lines, "\n")
 end
 
@@ -99,11 +99,11 @@ function progress.decode(text)
   local head, fields, rest = text:match "^([^\n]*)\n([^\n]*)(.*)$"
   local state, p = parse(head == HEAD and fields or "", FIELDS), 0
   local is_whole = state.topic and state.id and state.records and state.lost and state.rejected
-  state.places = {}
+  state.partitions = {}
   for line in (rest or ""):gmatch "[^\n]+" do
     local place = parse(line, PLACE)
     is_whole = is_whole and place.position and place.checked and place.read_ms
-    state.places[p], p = place, p + 1
+    state.partitions[p], p = place, p + 1
   end
   if not is_whole then errors.fail("corrupt", UNREADABLE) end
   return state
@@ -122,7 +122,7 @@ end
 ---@param state sediment.mirror.progress
 function progress.doubt_source(state)
   local read_ms = 0
-  for _, place in pairs(state.places) do read_ms = math.max(read_ms, place.read_ms) end
+  for _, place in pairs(state.partitions) do read_ms = math.max(read_ms, place.read_ms) end
   state.reconcile, state.doubt_ms = "values", state.doubt_ms or read_ms
 end
 

@@ -7,7 +7,7 @@ local upgrade = {}
 
 local function is_old(state)
   local has_read = false
-  for _, place in pairs(state.places) do
+  for _, place in pairs(state.partitions) do
     if place.samples then return false end
     has_read = has_read or place.last ~= nil
   end
@@ -30,7 +30,7 @@ local function find_landmark(session, p, since_ms)
     session.pace(record_size(key, value, headers))
     if target:is_ours(headers) then
       found = landmark.text(p, offset, landmark.digest(key, value))
-      session.arrivals.ends[p] = offset + 1
+      session.target_check.ends[p] = offset + 1
     end
     return found
   end, since_ms)
@@ -48,7 +48,7 @@ function upgrade.missing(session, state)
   if not (needs_landmark and is_old(state)) then return end
   local count = target.log:count()
   for p = 0, count - 1 do
-    local place = state.places[p]
+    local place = state.partitions[p]
     state.landmark =
       place and place.last and find_landmark(session, p, last_ms(session.source, p, place))
     if state.landmark then return end

@@ -48,7 +48,7 @@ local TRUNCATED = "topic '%s' of the target has lost records that were mirrored,
 ---@param source sediment.mirror.source
 ---@param p integer
 ---@param position integer
----@return sediment.mirror.place
+---@return sediment.mirror.partition
 function resume.new_place(source, p, position)
   local checked = (source.log:purge_floor(p) or -1) + 1
   return { position = position, checked = checked, read_ms = core.wall_ms() }
@@ -63,13 +63,13 @@ local function from_start(session, old)
   local source, target_id = session.source, session.target.log:id()
   old = old or { records = 0, lost = 0, rejected = 0 }
   local state = {
-    topic = source.log.name, id = source.id, origin = source.origin, places = {},
+    topic = source.log.name, id = source.id, origin = source.origin, partitions = {},
     target_id = target_id, records = old.records, lost = old.lost, rejected = old.rejected,
     clusters = old.clusters, mutual = old.mutual,
   }
   for p = 0, source.count - 1 do
-    state.places[p] = resume.new_place(source, p, source.log:earliest(p))
-    state.lacks = state.lacks or session.rows and state.places[p].position > 0 and "events" or nil
+    state.partitions[p] = resume.new_place(source, p, source.log:earliest(p))
+    state.lacks = state.lacks or session.rows and state.partitions[p].position > 0 and "events" or nil
   end
   if session.rows then
     state.rows = old.target_id == target_id and old.rows or session.target.log:count()
@@ -86,7 +86,7 @@ local function protect_others(session, state)
   local source, target = session.source, session.target
   local may_undo = source.is_compacted and target.source_id
     and target.config["cleanup.policy"]:find "compact"
-  for p, place in pairs(may_undo and state.places or {}) do
+  for p, place in pairs(may_undo and state.partitions or {}) do
     place.replay_end = p < source.count and source.log:latest(p) or nil
   end
 end
@@ -122,7 +122,7 @@ end
 local function judge_import(session, state)
   local source, verdict = session.source, "same"
   if source.is_compacted then return "unknown" end
-  for p, place in pairs(state.places) do
+  for p, place in pairs(state.partitions) do
     local has_all = not place.last or samples.has_all(source.log, p, place, session.pace)
     if has_all == false then return "other" end
     if not has_all then verdict = "unproven" end
@@ -139,7 +139,7 @@ end
 -- Returns "same", "unknown", "unproven", "undone", "trimmed", "rewound" or "other", for the topic.
 local function judge(session, state)
   local source, found = session.source, {}
-  for p, place in pairs(state.places) do
+  for p, place in pairs(state.partitions) do
     local verdict = source:judge(p, place)
     if place.last or verdict ~= "unknown" then found[verdict] = true end
     local may_be_undone = verdict == "unknown" and place.last and not source.is_cluster
@@ -170,8 +170,8 @@ end
 local function earlier_progress(session, state)
   local source, target = session.source, session.target
   if source.id == state.id then return nil end
-  target.ledger:put(session.chunk, "/" .. state.id, progress.encode(state))
-  local text = target.ledger:get("/" .. source.id)
+  target.progress_topic:put(session.chunk, "/" .. state.id, progress.encode(state))
+  local text = target.progress_topic:get("/" .. source.id)
   local earlier = text and progress.decode(text)
   if not earlier or earlier.target_id ~= state.target_id then return nil end
   if is_table(session) then return session.warn("id", SHARED_ID) end
@@ -201,13 +201,13 @@ end
 -- needs a target without any of them: then it returns nil.
 local function after_loss(session, state)
   local source, lost = session.source, nil
-  for p, place in pairs(state.places) do
-    local missing = session.arrivals:missing(p, place, session.pace)
+  for p, place in pairs(state.partitions) do
+    local missing = session.target_check:missing(p, place, session.pace)
     if missing then lost, place.sent, place.sent_digest = (lost or 0) + missing, nil, nil end
   end
   local is_there = state.landmark and landmark.is_there(session.target, state.landmark)
   if is_there == false then lost = math.max(lost or 0, 1) end
-  state.landmark = is_there and state.landmark or session.arrivals.found
+  state.landmark = is_there and state.landmark or session.target_check.found
   lost = lost or upgrade.missing(session, state)
   if not lost then return state end
   if lost == 0 then
@@ -217,7 +217,7 @@ local function after_loss(session, state)
     return state
   end
   if not is_table(session) then
-    if session.arrivals:are_all_lost(session.pace) then return nil end
+    if session.target_check:are_all_lost(session.pace) then return nil end
     session.warn("target", TRUNCATED:format(session.target.name, lost, "they count as lost"))
     state.lost = state.lost + lost
     return state
@@ -229,7 +229,7 @@ end
 -- A mirror without an id would delete the keys of this one, or has already sent its records.
 local function is_taken(session)
   local target = session.target
-  local text = target.source_id and target.ledger:get("", Target.key_of(target.name))
+  local text = target.source_id and target.progress_topic:get("", Target.key_of(target.name))
   if not text then return false end
   if target.config["cleanup.policy"]:find "compact" then return true end
   local other = progress.decode(text)
@@ -252,7 +252,7 @@ local function former_path(session)
       and writer.topic == source.log.name
     if is_same and judge(session, writer) == "same" then return ("as '%s'"):format(id) end
   end
-  return session.arrivals:has_any(session.pace) and "with its id" or nil
+  return session.target_check:has_any(session.pace) and "with its id" or nil
 end
 
 local function first_progress(session, old)
@@ -278,7 +278,7 @@ end
 local function after_deletion(session, old)
   local source, state, is_copied = session.source, first_progress(session, old)
   local lost = 0
-  for p, place in pairs(not is_copied and old.places or {}) do
+  for p, place in pairs(not is_copied and old.partitions or {}) do
     local is_same = old.id == source.id and p < source.count
     local gone = math.min(is_same and source.log:earliest(p) or math.huge, place.position)
     lost = lost + math.max(0, gone - (place.first or gone))
@@ -294,7 +294,7 @@ local function without_progress(session)
   local source, state, is_copied = session.source, first_progress(session)
   if is_copied or (session.sent_before or 0) == 0 then return state end
   local is_harmless = session.target:is_empty()
-  for _, place in pairs(source.config["cleanup.policy"]:find "delete" and state.places or {}) do
+  for _, place in pairs(source.config["cleanup.policy"]:find "delete" and state.partitions or {}) do
     is_harmless = is_harmless and place.position == 0
   end
   if not is_harmless then session.warn("target", FORGOTTEN:format(session.sent_before)) end
@@ -332,7 +332,7 @@ function resume.progress(session, text)
   end
   if verdict == "unknown" and source.is_compacted then progress.doubt_source(state) end
   if DOUBTS[verdict] then session.warn("source", DOUBTS[verdict]:format(source.log.name)) end
-  for _, place in pairs(verdict == "undone" and state.places or {}) do place.digest = nil end
+  for _, place in pairs(verdict == "undone" and state.partitions or {}) do place.digest = nil end
   state.id, state.origin = source.id, source.origin
   state.path = session.rows and path_of(source)
   return state

@@ -173,7 +173,7 @@ end
 --- retention. Otherwise it returns the least number of lost offsets, which is 0 if compaction may
 --- be the cause.
 ---@param p integer
----@param place sediment.mirror.place
+---@param place sediment.mirror.partition
 ---@param pace fun(bytes: integer)
 ---@return integer?
 function Arrivals:missing(p, place, pace)

@@ -70,7 +70,7 @@ end
 -- Only the ledger's tail is read: a source that writes has its progress there.
 local function has_neighbors(self)
   local target = self.session.target
-  local topic, prefix = target.ledger.topic, target.name .. "/"
+  local topic, prefix = target.progress_topic.topic, target.name .. "/"
   local to = must(topic:latest(0))
   local from = math.max(must(topic:earliest(0)), self.searched, to - LEDGER_RECORDS)
   local range = { partition = 0, from = from, to = to, isolation = "uncommitted" }

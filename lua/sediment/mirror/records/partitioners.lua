@@ -57,7 +57,7 @@ function Partitioners:note(p, records)
   local source, is_first = self.session.source, not self.has_begun
   if source.count == 1 then return false end
   local target = self.session.target
-  if is_first and self.session.state.records == 0 and not target.is_cluster then
+  if is_first and self.session.progress.records == 0 and not target.is_cluster then
     self.is_target_new = target:is_empty()
   end
   self.has_begun = true

@@ -26,11 +26,11 @@ local function tombstone_time(target)
 end
 
 local function compare(session, p, compares)
-  local source, target, state = session.source, session.target, session.state
+  local source, target, state = session.source, session.target, session.progress
   return differences.find {
     source = source.log, p = p, first = 0, now = target:now(), pace = session.pace,
     may_expire = source.is_cluster or source.config["key.expiry"],
-    position = p < source.count and state.places[p].position or nil,
+    position = p < source.count and state.partitions[p].position or nil,
     is_foreign = target.source_id and function(headers, offset)
       return not target:is_ours(headers, p, offset)
     end,
@@ -56,7 +56,7 @@ end
 -- Returns whether the target lacks a value, and otherwise of how many that is in doubt.
 local function lacks_values(session, p, found)
   local target = session.target
-  local _, was_missed = count_until(found.overridden, session.state.doubt_ms or math.huge)
+  local _, was_missed = count_until(found.overridden, session.progress.doubt_ms or math.huge)
   if was_missed or next(found.changed) then return true end
   if target.config["cleanup.policy"] ~= "compact" and target.log:earliest(p) > 0 then
     return false, 0
@@ -80,7 +80,7 @@ local function stale_keys(found, after_ms)
 end
 
 local function delete_keys(session, p, keys, save)
-  local target, id = session.target, session.job.source_id
+  local target, id = session.target, session.settings.source_id
   local headers, timestamp = id and { { Chunk.SOURCE_HEADER, id } }, tombstone_time(target)
   local bytes = 0
   for i, key in ipairs(keys) do
@@ -94,7 +94,7 @@ end
 
 -- Counts the other site's values that have reached the source, which no longer has them.
 local function count_returned(way_back, p, found)
-  local place = way_back and way_back.places[p]
+  local place = way_back and way_back.partitions[p]
   return (count_until(found.others, place and place.position - 1 or -1))
 end
 
@@ -102,17 +102,17 @@ end
 ---@param session sediment.mirror.session
 ---@return boolean
 function convergence.is_refilled(session)
-  local since_ms, now, is_empty = session.state.recreated_ms, core.wall_ms(), true
+  local since_ms, now, is_empty = session.progress.recreated_ms, core.wall_ms(), true
   if not since_ms or session.is_awaited then return true end
   if math.abs(now - since_ms) >= REFILL_MS then return true end
-  for _, place in pairs(session.state.places) do is_empty = is_empty and not place.last end
+  for _, place in pairs(session.progress.partitions) do is_empty = is_empty and not place.last end
   return now - session.moved_ms >= (is_empty and EMPTY_MS or QUIET_MS)
 end
 
 local function send_again(session, save)
   session.notify "the target differs from the source; mirroring the source from its start"
-  local old = session.state
-  session.state = (old.doubt_ms and resume.after_rollback or resume.again)(session, old)
+  local old = session.progress
+  session.progress = (old.doubt_ms and resume.after_rollback or resume.again)(session, old)
   must(save(session))
 end
 
@@ -122,14 +122,14 @@ end
 ---@return boolean
 function convergence.run(session, save)
   if not convergence.is_refilled(session) then return false end
-  local state, target = session.state, session.target
+  local state, target = session.progress, session.target
   local count, compares = target.log:count(), state.reconcile == "values"
   local is_mutual, deleted, absent, retained = origins.is_mutual(session), 0, 0, 0
   local way_back = is_mutual and origins.way_back(session.source, target) or nil
   -- A tombstone of the old source could hide a value that the new one has in another partition.
   local after_ms = state.recreated_ms and count > 1 and tombstone_time(target) or math.huge
   for p = 0, count - 1 do
-    local checked = state.places[p] and resume.new_place(session.source, p, 0).checked
+    local checked = state.partitions[p] and resume.new_place(session.source, p, 0).checked
     local found = compare(session, p, compares)
     if compares then
       local lacks, doubts = lacks_values(session, p, found)
@@ -144,7 +144,7 @@ function convergence.run(session, save)
     end
     delete_keys(session, p, stale, save)
     deleted = deleted + #stale
-    if checked then state.places[p].checked = math.min(checked, state.places[p].position) end
+    if checked then state.partitions[p].checked = math.min(checked, state.partitions[p].position) end
   end
   if deleted > 0 then
     session.notify(("deleted %d keys that the source no longer has"):format(deleted))

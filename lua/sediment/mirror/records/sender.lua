@@ -43,7 +43,7 @@ function Sender:add(p, bytes_left)
   session:note_head(p)
   session.target:mind_retention(piece)
   session.chunk:extend(session.target, p, piece, bytes)
-  session.state.records = session.state.records + #piece
+  session.progress.records = session.progress.records + #piece
   session.pace(bytes)
   return is_over
 end

@@ -62,7 +62,7 @@ Rows.__index = Rows
 
 -- A local source may have saved the schemas of its records. Others are saved in the target.
 local function schemas_of(session)
-  local fetched = registry.new(session.job.registry, session.target.store)
+  local fetched = registry.new(session.settings.registry, session.target.store)
   if session.source.is_cluster then return fetched end
   local saved = registry.of(session.source.log.store)
   local function choose(bytes)
@@ -83,7 +83,7 @@ function Rows.new(session)
   local schemas = schemas_of(session)
   local self = setmetatable({
     session = session, schemas = schemas, columns = {},
-    reader = Reader.new { schemas = schemas, placeholder = session.job.placeholder },
+    reader = Reader.new { schemas = schemas, placeholder = session.settings.placeholder },
     writer = Writer.new(session), reported = setmetatable({}, { __mode = "k" }),
   }, Rows)
   self.large_values, self.audit = LargeValues.new(self), Audit.new(session, self.writer)
@@ -94,8 +94,8 @@ end
 ---@param save fun(session: sediment.mirror.session): any
 function Rows:report(save)
   local session = self.session
-  session.warn("incomplete", INCOMPLETE[session.state.lacks])
-  session.warn("tables", facts.of(session.state).name == "*" and MIXED or nil)
+  session.warn("incomplete", INCOMPLETE[session.progress.lacks])
+  session.warn("tables", facts.of(session.progress).name == "*" and MIXED or nil)
   revivals.report(session)
   -- A mirror that exits now has no later commit, and would scan again at its next start.
   if self.audit:report() then must(save(session)) end
@@ -104,7 +104,7 @@ end
 --- Call at the start of each pass.
 function Rows:check()
   local session = self.session
-  local state, target = session.state, session.target
+  local state, target = session.progress, session.target
   local now = core.monotonic_ms()
   if now - (self.checked_ms or -math.huge) >= (target.is_cluster and CLUSTER_MS or LOCAL_MS) then
     target.config, self.checked_ms = must(target.log.topic:config()), now
@@ -146,7 +146,7 @@ function Rows:decode(record)
 end
 
 local function note_table(self, source)
-  local state, name = self.session.state, (source.db or "") .. (source.schema or "") .. source.table
+  local state, name = self.session.progress, (source.db or "") .. (source.schema or "") .. source.table
   local known = facts.of(state).name
   if name == self.table and known then return end
   local digest = core.digest("", { { key = name } }):sub(1, 8)
@@ -161,7 +161,7 @@ end
 
 -- Offsets order the events of one partition.
 local function is_superseded(self, event)
-  local state = self.session.state
+  local state = self.session.progress
   local truncated = event.change.action == "put" and state.truncated
   if truncated and position.compare(event.position, truncated) < 0 then return true end
   local latest = state.moves and self.writer:recent_position(event.key, event.ms)
@@ -171,7 +171,7 @@ local function is_superseded(self, event)
 end
 
 local function meet_truncation(self, event)
-  local state = self.session.state
+  local state = self.session.progress
   if state.truncated and position.compare(event.position, state.truncated) <= 0 then return nil end
   if facts.of(state).name == "*" then
     text.reject "a truncation would also delete other tables' rows"
@@ -206,7 +206,7 @@ local function apply(self, record)
   end
   local event = self:decode(record)
   if not event then return nil end
-  local state, change, source = session.state, event.change, event.change.source
+  local state, change, source = session.progress, event.change, event.change.source
   if source and source.table then note_table(self, source) end
   if change.action == "truncate" then return meet_truncation(self, event) end
   if event.parts then keys.check_columns(state, event.parts, change, self.columns) end
@@ -247,7 +247,7 @@ function Rows:add(p, records, expected)
     local ok, obstacle = pcall(apply, self, record)
     if not ok then
       if not (type(obstacle) == "table" and BAD[obstacle.code]) then error(obstacle, 0) end
-      if not session.job.dead_letter then
+      if not session.settings.dead_letter then
         if i > 1 or session.chunk.count > 0 then return i - 1, "commit" end
         session.is_fatal = true
         errors.fail(obstacle.code, "%s: %s", letters.place(record), obstacle.message)
@@ -306,7 +306,7 @@ function Rows:truncate(save)
   end)
   for key in pairs(is_older) do list[#list + 1] = key end
   self:delete(list, event.position, event.ms, save)
-  self.truncation, self.session.state.truncated = nil, event.position
+  self.truncation, self.session.progress.truncated = nil, event.position
 end
 
 function Rows:close() self.writer:close() end

@@ -39,7 +39,7 @@ end
 ---@param offset integer
 function LargeValues:note_gap(p, offset)
   local session = self.rows.session
-  local place = session.state.places[p]
+  local place = session.progress.partitions[p]
   place.gap, place.gap_end = offset, session.ends[p + 1]
 end
 
@@ -50,14 +50,14 @@ local function mark_of(key) return core.digest("", { { key = key } }):sub(1, 8) 
 ---@param key string
 function LargeValues:note_skipped(key)
   self:forget_skipped(key)
-  local state = self.rows.session.state
+  local state = self.rows.session.progress
   local marks = (state.skipped or "") .. mark_of(key)
   state.skipped = #marks > SKIPPED_BYTES + 1 and "*" .. marks:sub(-SKIPPED_BYTES) or marks
 end
 
 ---@param key string
 function LargeValues:forget_skipped(key)
-  local state = self.rows.session.state
+  local state = self.rows.session.progress
   local rest = (state.skipped or ""):gsub(mark_of(key), "")
   state.skipped = rest ~= "" and rest or nil
 end
@@ -66,9 +66,9 @@ end
 -- records from the oldest, so none was removed if the source still has the row's.
 local function may_be_outdated(self, event, key, version)
   local session = self.rows.session
-  if (session.state.skipped or ""):find(mark_of(key), 1, true) then return true end
+  if (session.progress.skipped or ""):find(mark_of(key), 1, true) then return true end
   local p, offset = position.partition(version.position or "")
-  local place, log = session.state.places[p], session.source.log
+  local place, log = session.progress.partitions[p], session.source.log
   local is_after_gap = place and place.gap and offset < place.gap
     and (p ~= event.record.partition or event.record.offset < place.gap_end)
   if not (is_after_gap and log:may_compact(p)) then return false end
@@ -87,7 +87,7 @@ local function has_read_others(self, event)
     local other = self.waits[i - 1]
     local order = other and position.compare(other.position, event.position)
     local is_later = order and (order > 0 or order == 0 and i - 1 > p)
-    if i - 1 ~= p and session.state.places[i - 1].position < log_end and not is_later then
+    if i - 1 ~= p and session.progress.partitions[i - 1].position < log_end and not is_later then
       return false
     end
   end
@@ -104,7 +104,7 @@ end
 
 -- Whether no other partition can have a later version of the row that precedes the event.
 local function is_latest(self, event, own)
-  return own and (not self.rows.session.state.moves
+  return own and (not self.rows.session.progress.moves
     or position.partition(own.position or "") == event.record.partition)
 end
 
@@ -199,7 +199,7 @@ function LargeValues:fill(event)
   local missing
   change.row, missing = self.rows.reader.placeholders:replace(change.row, row)
   local session = self.rows.session
-  if (session.state.skipped or ""):find "^%*" then session.warn("letters", FORGOTTEN) end
+  if (session.progress.skipped or ""):find "^%*" then session.warn("letters", FORGOTTEN) end
   if missing then text.reject(UNAVAILABLE, missing) end
 end
 

@@ -19,7 +19,7 @@ local function has_every_row(session)
   for p = 0, session.source.count - 1 do
     if session.source.log:earliest(p) > 0 then return false end
   end
-  return not session.state.lacks
+  return not session.progress.lacks
 end
 
 -- What the events of one key come to: the position of its row, and whether that is deleted.
@@ -56,7 +56,7 @@ local function read_source(session)
     end
   end
   for p = 0, session.source.count - 1 do
-    local from, mirrored = log:earliest(p), session.state.places[p].position
+    local from, mirrored = log:earliest(p), session.progress.partitions[p].position
     -- It reads on while the log grows, because compaction removes a record in favor of a newer one.
     for _ = 1, ROUNDS do
       local to = log:latest(p, mirrored)
@@ -75,7 +75,7 @@ end
 
 -- Returns the keys to delete, and whether the target lacks a row of the source.
 local function compare(session, latest)
-  local rows, stale, truncated = {}, {}, session.state.truncated
+  local rows, stale, truncated = {}, {}, session.progress.truncated
   session.rows.writer:scan(function(key, row, at, is_ours)
     rows[key] = not is_ours and UNDECIDED or row and (at or "") or nil
   end)
@@ -98,7 +98,7 @@ end
 ---@return boolean
 function comparison.run(session, save)
   if not convergence.is_refilled(session) then return false end
-  local state, is_complete = session.state, has_every_row(session)
+  local state, is_complete = session.progress, has_every_row(session)
   local latest, has_snapshot = read_source(session)
   -- A recreated topic has the rows of the database only after a snapshot.
   if is_complete and state.recreated_ms and not has_snapshot then
@@ -107,7 +107,7 @@ function comparison.run(session, save)
   local stale, differs = compare(session, latest)
   if differs and state.reconcile == "values" and state.rejected == 0 then
     session.notify "the rows differ from the source; mirroring the source from its start"
-    session.state = resume.again(session, state)
+    session.progress = resume.again(session, state)
     return must(save(session)) and false
   end
   if is_complete then
@@ -119,7 +119,7 @@ function comparison.run(session, save)
   elseif stale[1] and not state.lacks then
     session.warn("unchecked", UNCHECKED)
   end
-  for p, place in pairs(state.places) do
+  for p, place in pairs(state.partitions) do
     place.checked = math.min(resume.new_place(session.source, p, 0).checked, place.position)
   end
   state.reconcile, state.recreated_ms, state.doubt_ms = nil, nil, nil

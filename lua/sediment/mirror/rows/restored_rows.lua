@@ -13,7 +13,7 @@ local function digits(ms) return ("%.0f"):format(ms) end
 
 -- Returns the time before which the target's tombstones may be purged.
 local function advance(session)
-  local state, target = session.state, session.target
+  local state, target = session.progress, session.target
   local known, horizon = facts.of(state), target:now() - target.config["delete.retention.ms"]
   if known.written_ms and tonumber(known.written_ms) <= horizon then
     facts.set(state, "purged_ms", known.deleted_ms)
@@ -23,7 +23,7 @@ local function advance(session)
 end
 
 local function note_deletion(session, ms)
-  local state, known = session.state, facts.of(session.state)
+  local state, known = session.progress, facts.of(session.progress)
   advance(session)
   facts.set(state, "deleted_ms", digits(math.max(ms, tonumber(known.deleted_ms or 0) or 0)))
   facts.set(state, "written_ms", known.written_ms or digits(session.target:now()))
@@ -31,13 +31,13 @@ end
 
 -- The source's compaction keeps an event under each spelling of a key, and in each partition.
 local function note_spelling(session, event)
-  local state, known, record = session.state, facts.of(session.state), event.record
+  local state, known, record = session.progress, facts.of(session.progress), event.record
   local shape = keys.shape(record.key, event.parts) .. (state.moves and "+" or "")
   if shape ~= known.shape then
     facts.set(state, "respelled", known.shape and "1")
     facts.set(state, "shape", shape)
   end
-  local follows_gap = record.offset < (state.places[record.partition].gap_end or 0)
+  local follows_gap = record.offset < (state.partitions[record.partition].gap_end or 0)
   if known.respelled and follows_gap then facts.set(state, "revived", "1") end
 end
 
@@ -48,8 +48,8 @@ function revivals.note(session, event)
   if session.source.is_compacted then note_spelling(session, event) end
   if not event.change.row and session.source.count > 1 then note_deletion(session, event.ms) end
   if Reader.ends_snapshot(event.change) then -- The audit finds the rows that it lacks.
-    facts.set(session.state, "respelled", nil)
-    facts.set(session.state, "revived", nil)
+    facts.set(session.progress, "respelled", nil)
+    facts.set(session.progress, "revived", nil)
   end
 end
 
@@ -57,14 +57,14 @@ end
 ---@param session sediment.mirror.session
 ---@param ms number the time of its change
 function revivals.check(session, ms)
-  if ms < advance(session) and ms < tonumber(facts.of(session.state).purged_ms or 0) then
-    facts.set(session.state, "revived", "1")
+  if ms < advance(session) and ms < tonumber(facts.of(session.progress).purged_ms or 0) then
+    facts.set(session.progress, "revived", "1")
   end
 end
 
 ---@param session sediment.mirror.session
 function revivals.report(session)
-  session.warn("revived", facts.of(session.state).revived and REVIVED)
+  session.warn("revived", facts.of(session.progress).revived and REVIVED)
 end
 
 return revivals

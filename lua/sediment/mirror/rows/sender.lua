@@ -27,8 +27,8 @@ Sender.begin = Sender.check
 ---@return boolean?
 function Sender:add(p, bytes_left)
   local session = self.session
-  local state, chunk, piece = session.state, session.chunk, session.piece
-  local place, was_changed = state.places[p], session.is_changed
+  local state, chunk, piece = session.progress, session.chunk, session.piece
+  local place, was_changed = state.partitions[p], session.is_changed
   local before = check.copy_with(place, "position", place.position)
   local bytes, is_over = session:read_piece(p, bytes_left)
   if not bytes then state.lacks = "events" end

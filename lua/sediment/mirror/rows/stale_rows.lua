@@ -44,13 +44,13 @@ function Audit.new(session, writer)
 end
 
 local function suspect(self, name)
-  facts.set(self.session.state, name, "1")
+  facts.set(self.session.progress, name, "1")
   self.due_ms, self.pause_ms = 0, PAUSE_MS
 end
 
 -- A table's first snapshot has nothing before it, and needs no scan.
 local function note_snapshot(self, event, known)
-  local state, at, p = self.session.state, event.position, event.record.partition
+  local state, at, p = self.session.progress, event.position, event.record.partition
   local is_oldest = self.begun[p] ~= state and position.compare(at, known.oldest or at) <= 0
   local is_end = Reader.ends_snapshot(event.change)
     and not position.predates(at, known.snapshot or at)
@@ -93,7 +93,7 @@ local function has_reread(known) return is_after_snapshot(known, known.reread_ms
 local function note_reread(self, event, known)
   if event.change.is_open_snapshot and (has_reread(known) or is_in_target(self, event)) then
     local ms = math.max(event.record.timestamp, tonumber(known.reread_ms or 0) or 0)
-    facts.set(self.session.state, "reread_ms", ("%.0f"):format(ms))
+    facts.set(self.session.progress, "reread_ms", ("%.0f"):format(ms))
   end
   if self.keys then remember(self, event.key, event.record.offset) end
 end
@@ -102,7 +102,7 @@ end
 local function note_defaults(session, change, layout)
   local name = columns.defaulted(change)
   if name == nil then return end
-  facts.set(session.state, "defaults", name and layout or "kept")
+  facts.set(session.progress, "defaults", name and layout or "kept")
   if name then session.notify("warning: " .. columns.DEFAULTED:format(name)) end
 end
 
@@ -110,7 +110,7 @@ end
 ---@param event sediment.mirror.event
 ---@return string?
 function Audit:note(event)
-  local state, change = self.session.state, event.change
+  local state, change = self.session.progress, event.change
   local known, layout = facts.of(state), columns.layout(change.row, change.plan)
   if layout ~= known.layout then
     if known.first and not known.altered then suspect(self, "altered") end
@@ -128,7 +128,7 @@ end
 --- Call for a row that has moved to a key that is in use.
 ---@param event sediment.mirror.event
 function Audit:note_collision(event)
-  local state = self.session.state
+  local state = self.session.progress
   local ms = math.max(event.record.timestamp, tonumber(facts.of(state).collided_ms or 0) or 0)
   facts.set(state, "collided_ms", ("%.0f"):format(ms))
 end
@@ -151,11 +151,11 @@ end
 --- Call at the end of a pass. Returns whether the progress must be saved.
 ---@return boolean
 function Audit:report()
-  local session, known = self.session, facts.of(self.session.state)
+  local session, known = self.session, facts.of(self.session.progress)
   session.warn("reread", has_reread(known) and REREAD or nil)
   session.warn("collided", is_after_snapshot(known, known.collided_ms) and keys.COLLIDED or nil)
   local is_suspect = (known.altered or known.unlisted) and known.name ~= "*"
-  local is_busy = session.is_held or session.state.reconcile
+  local is_busy = session.is_held or session.progress.reconcile
   if is_suspect and (is_busy or core.monotonic_ms() < self.due_ms) then return false end
   local found, is_resolved = is_suspect and scan(self, known), false
   for name, warning in pairs(WARNINGS) do
@@ -165,7 +165,7 @@ function Audit:report()
     end
     session.warn(name, least and warning:format(count, check.shown(least)))
     if known[name] and not least then
-      facts.set(session.state, name, nil)
+      facts.set(session.progress, name, nil)
       is_resolved = true
     end
   end

@@ -38,7 +38,7 @@ end
 -- Whether a log has the last records that a mirror has sent; nil if it has cleaned them away.
 local function has_what_was_sent(log, writer)
   local verdict
-  for p, place in pairs(writer.places) do
+  for p, place in pairs(writer.partitions) do
     if place.last and (p >= log:count() or log:latest(p) <= place.last) then
       return false
     end

@@ -43,7 +43,7 @@ end
 ---@param skipped table<integer, true>
 function Returns:select(p, records, skipped)
   local session = self.session
-  if not (session.state.mutual and session.target.is_cluster) or session.source.is_cluster then
+  if not (session.progress.mutual and session.target.is_cluster) or session.source.is_cluster then
     return
   end
   local log, indexes, last = session.source.log, find_tombstones(records)

@@ -34,7 +34,7 @@ function Sieve.new(session)
     session = session, rivals = Rivals.new(session), replay = Replay.new(session),
     echoes = echoes, returns = Returns.new(session, echoes),
     carry_schemas =
-      registry.carrier(session.source.log.store, session.target.store, session.job.registry),
+      registry.carrier(session.source.log.store, session.target.store, session.settings.registry),
   }, Sieve)
 end
 
@@ -51,7 +51,7 @@ local function check_forwarded(self, id)
 end
 
 local function select_echoes(self, records, skipped)
-  local carriers, state = records:carriers(Chunk.SOURCE_HEADER), self.session.state
+  local carriers, state = records:carriers(Chunk.SOURCE_HEADER), self.session.progress
   for id, is_echo in pairs(self.echoes:find(carriers)) do
     if is_echo then
       for _, i in ipairs(carriers[id]) do skipped[i] = true end
@@ -68,8 +68,8 @@ end
 -- A cluster's producer has one codec, so the first compressed records need a new session.
 local function choose_codec(session, records)
   local codec = compression.choose(records, session.source.config, session.source.is_cluster)
-  if not codec or not session.target.is_cluster or session.job.codec then return end
-  session.job.codec = codec
+  if not codec or not session.target.is_cluster or session.settings.codec then return end
+  session.settings.codec = codec
   errors.fail("resync", "the source has records that are compressed with %s", codec)
 end
 

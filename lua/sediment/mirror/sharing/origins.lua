@@ -97,7 +97,7 @@ end
 ---@return boolean
 function origins.is_mutual(session, state)
   local source, target = session.source, session.target
-  state = state or session.state
+  state = state or session.progress
   if state.mutual or not target.source_id then return state.mutual ~= nil end
   local peer = mirror_status.peer(source.log.where, source.log.name)
   local has_status = not target.is_cluster and next(origins.statuses(target.log, "source", peer))

@@ -37,7 +37,7 @@ local function load(self, p)
     deadlines[key] = value and headers and core.deadline(headers) or not value and deadlines[key]
       or nil
   end)
-  local may_be_purged = is_shared and session.state.recreated_ms
+  local may_be_purged = is_shared and session.progress.recreated_ms
     and (target.log:purge_floor(p) or 0) >= 0
   self.purged_ms = may_be_purged and target:now() - target.config["delete.retention.ms"] or nil
   self.p, self.times, self.unexplained = p, times, unexplained
@@ -49,7 +49,7 @@ end
 ---@param skipped table<integer, true>
 function Replay:select(p, records, skipped)
   local session = self.session
-  local to = session.state.places[p].replay_end
+  local to = session.progress.partitions[p].replay_end
   if not to or records:offset(1) >= to then
     self.p, self.times, self.unexplained = nil, nil, nil
     return

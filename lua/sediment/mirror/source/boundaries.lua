@@ -39,7 +39,7 @@ end
 --- Returns the end of each partition, counted from 1. The second result is "held" if they are the
 --- positions, since it waits for a boundary, and "split" once it has waited too long.
 ---@param count integer of partitions
----@param places table<integer, sediment.mirror.place>
+---@param places table<integer, sediment.mirror.partition>
 ---@return integer[], ("held"|"split")?
 function Cuts:next(count, places)
   local list, positions, has_more = {}, {}, false

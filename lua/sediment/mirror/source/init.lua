@@ -66,7 +66,7 @@ function Source:refresh(is_urgent)
 end
 
 --- Returns where each partition ends now, counted from 1. See cuts.lua for the second result.
----@param places table<integer, sediment.mirror.place>
+---@param places table<integer, sediment.mirror.partition>
 ---@return integer[], string?
 function Source:ends(places)
   if self.cuts then return self.cuts:next(self.count, places) end
@@ -77,7 +77,7 @@ end
 
 --- Describes which records of a cluster before the positions are dated after a time. The records of
 --- a recreated topic usually are, and this downloads none.
----@param places table<integer, sediment.mirror.place>
+---@param places table<integer, sediment.mirror.partition>
 ---@param since_ms integer
 ---@return string
 function Source:recent(places, since_ms)
@@ -125,7 +125,7 @@ end
 --- Compares a partition with what was mirrored. Returns "same", "unknown" if the last mirrored
 --- record has left the log, "rewound" if it may share a prefix with the old log, or "other".
 ---@param p integer
----@param place sediment.mirror.place
+---@param place sediment.mirror.partition
 ---@return string
 function Source:judge(p, place)
   if p >= self.count then return "other" end
@@ -185,7 +185,7 @@ end
 --- Returns their size, whether the partition is read to `to`, and whether a deletion may have been
 --- missed. Returns nil and the log start instead if that has passed the position.
 ---@param p integer
----@param place sediment.mirror.place
+---@param place sediment.mirror.partition
 ---@param to integer
 ---@param records any
 ---@param room integer
@@ -225,8 +225,8 @@ function Source:read(p, place, to, records, room, bytes_left)
 end
 
 --- Takes back the end of the last read, from the record with an index on.
----@param place sediment.mirror.place
----@param before sediment.mirror.place a copy from before that read
+---@param place sediment.mirror.partition
+---@param before sediment.mirror.partition a copy from before that read
 ---@param records any
 ---@param index integer
 function Source:unread(place, before, records, index)

@@ -15,12 +15,12 @@ end
 ---@param record table
 ---@param message string
 function letters.add(session, record, message)
-  local job, state = session.job, session.state
+  local settings, state = session.settings, session.progress
   local letter = compose_letter(record, message) --[[@as table]]
   for _, header in ipairs(letter.headers) do header[1] = header[1]:gsub("%z", "\\0") end
-  if job.source_id then table.insert(letter.headers, { Chunk.SOURCE_HEADER, job.source_id }) end
+  if settings.source_id then table.insert(letter.headers, { Chunk.SOURCE_HEADER, settings.source_id }) end
   letter.timestamp = session.target:now()
-  session.chunk:add(job.dead_letter, 0, letter)
+  session.chunk:add(settings.dead_letter, 0, letter)
   if session.rows then session.rows:note_letter(record) end
   state.records, state.rejected = state.records - 1, state.rejected + 1
   local notice = ("%s went to the dead letters: %s"):format(letters.place(record), message)

@@ -74,20 +74,20 @@ end
 --- Creates the topics that are missing.
 ---@param store any
 ---@param source sediment.mirror.source
----@param job sediment.mirror.job
+---@param settings sediment.mirror.settings
 ---@param reports { notify: fun(message: string), warn: fun(name: string, message: string?) }
 ---@return sediment.mirror.target
-function Target.open(store, source, job, reports)
-  local name, path = job.target_topic, job.target.path
+function Target.open(store, source, settings, reports)
+  local name, path = settings.target_topic, settings.target.path
   local topic, message, code = store:topic(name)
-  if code == "unknown_topic" and job.changelog then
-    topic, message, code = ends.define_topic(store, path, name, row_config(job.config))
+  if code == "unknown_topic" and settings.changelog then
+    topic, message, code = ends.define_topic(store, path, name, row_config(settings.config))
   elseif code == "unknown_topic" then
     local function tell(config)
       reports.notify(("the target does not accept the source's %s"):format(config))
     end
     local wants = {
-      tell = tell, mirrored = source.config, is_shared = job.source_id ~= nil, configs = job.config,
+      tell = tell, mirrored = source.config, is_shared = settings.source_id ~= nil, configs = settings.config,
     }
     function wants.tell_limits(why)
       reports.notify("the target has the source's limits, so it may reject records: " .. why)
@@ -96,15 +96,15 @@ function Target.open(store, source, job, reports)
   end
   local log = ends.stored(store, must(topic, message, code), name, path)
   local self = setmetatable({
-    log = log, store = store, name = name, source_id = job.source_id, topics = { [name] = topic },
-    key = Target.key_of(name, job.source_id), is_cluster = log.is_cluster,
+    log = log, store = store, name = name, source_id = settings.source_id, topics = { [name] = topic },
+    key = Target.key_of(name, settings.source_id), is_cluster = log.is_cluster,
     config = must(log.topic:config()), notify = reports.notify, warn = reports.warn, copied = {},
   }, Target)
-  ends.check_replicas(topic, name, self.is_cluster and job.config.replication or nil)
-  self.ledger = Ledger.open(self)
-  if job.dead_letter then
+  ends.check_replicas(topic, name, self.is_cluster and settings.config.replication or nil)
+  self.progress_topic = Ledger.open(self)
+  if settings.dead_letter then
     local room = math.min(math.max(source.config["max.message.bytes"], MIB) + MIB, 1024 * MIB)
-    self:open_or_create(job.dead_letter, { cleanup_policy = "delete", max_message_bytes = room })
+    self:open_or_create(settings.dead_letter, { cleanup_policy = "delete", max_message_bytes = room })
   end
   return self
 end
@@ -220,7 +220,7 @@ function Target:commit(chunk, waits, may_lose)
   local id = self:transactional_id()
   local written, message, code, is_unknown =
     kafka().transact_spans(self.store, id, chunk.buffer, chunk.spans, waits)
-  self.ledger:note_commit(written)
+  self.progress_topic:note_commit(written)
   return written, message, code, is_unknown
 end
 
