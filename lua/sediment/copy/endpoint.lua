@@ -6,7 +6,7 @@
 --   earliest(p)             where a partition begins
 --   latest(p, known)        where it ends: not before `known`
 --   records(p, from, to)    those that are committed: offset, key, value, timestamp, headers
---   id()                    the topic id in hex; nil if it is not known
+--   id()                    the topic id in hex; nil if it is not known. It asks a cluster each time
 --   origin()                the time of the backup that it was restored from, if any
 --   cut()                   ends of all partitions, counted from 1, that split no transaction; nil if they are not known
 --   purge_floor(p)          nil if the end has none
@@ -91,7 +91,16 @@ function Stored:configs()
   return own
 end
 
-function Stored:id() return not self.is_cluster and hex(core.topic_id(self.topic)) or nil end
+function Stored:id()
+  local id = must((self.is_cluster and require "sediment.kafka.core" or core).topic_id(self.topic))
+  return id and hex(id) or nil
+end
+
+--- How mirrors name this side in their progress: by the id of a local topic, or else by the cluster's.
+function Stored:store_id()
+  if not self.is_cluster then return self:id() end
+  return (must(require "sediment.kafka.core".cluster_id(self.store)):gsub("[^%w_-]", "_"))
+end
 
 function Stored:origin()
   local file = not self.is_cluster and io.open(self.where .. "/sediment.origin", "rb")

@@ -6,6 +6,7 @@
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
 local numbers = require "sediment.base.numbers"
+local position = require "sediment.topic.position"
 
 local fail, must = errors.fail, errors.must
 
@@ -40,7 +41,22 @@ local function parse_runs(words, at)
   return runs
 end
 
-local ADDED = { "id", "origin", "last", "checked", "deleted", "deleting" }       -- in release 0.3.0; earlier ones ignore them
+local ADDED = { "origin", "deleted", "deleting" }       -- in release 0.3.0; earlier ones ignore them
+
+local function position_of(s)
+  local last = s.last and { offset = s.from - 1, digest = s.last }
+  return { offset = s.from, topic_id = s.id, floor = s.checked and s.checked - 1, fingerprints = { last } }
+end
+
+-- Releases 0.3.0 and 0.4.0 saved the parts of the position as fields of their own.
+local function take_position(s, fields)
+  local at = position.decode(fields.position or "")
+  if at then
+    s.id, s.last, s.checked = at.topic_id, at.fingerprints[1] and at.fingerprints[1].digest, at.floor and at.floor + 1
+  else
+    s.id, s.last, s.checked = fields.id, fields.last, tonumber(fields.checked)
+  end
+end
 
 local function encode(s)
   local words = ("copy 1 topic=%s first=%.0f base=%.0f from=%.0f count=%.0f times=%s digest=%s after=%s runs=%s"):format(
@@ -49,15 +65,16 @@ local function encode(s)
     local value = s[name]
     if value then words = ("%s %s=%s"):format(words, name, type(value) == "number" and ("%.0f"):format(value) or value) end
   end
-  return words
+  return words .. " position=" .. position.encode(position_of(s))
 end
 
 local function decode(at, words)
   local fields = {}
   for name, value in words:gmatch "(%l+)=(%S*)" do fields[name] = value end
-  local s = { topic = fields.topic, at = at, digest = fields.digest, after = fields.after, times = fields.times == "yes", id = fields.id,
-              origin = fields.origin, last = fields.last }
-  for _, name in ipairs { "first", "base", "from", "count", "checked", "deleted", "deleting" } do s[name] = tonumber(fields[name]) end
+  local s = { topic = fields.topic, at = at, digest = fields.digest, after = fields.after, times = fields.times == "yes",
+              origin = fields.origin }
+  take_position(s, fields)
+  for _, name in ipairs { "first", "base", "from", "count", "deleted", "deleting" } do s[name] = tonumber(fields[name]) end
   if not words:find "^copy 1 " or not (s.topic and s.first and s.base and s.from and s.count and s.digest and s.after) then return nil end
   s.runs = parse_runs(fields.runs or "", s.from)
   s.checked, s.deleted = s.checked or s.from - s.first == s.count and s.from or s.first, s.deleted or 0

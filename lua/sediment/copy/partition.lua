@@ -6,7 +6,7 @@ local compression = require "sediment.copy.compression"
 local deletions = require "sediment.copy.missed_deletions"
 local errors = require "sediment.base.errors"
 local expired = require "sediment.copy.target_expiries"
-local identity = require "sediment.copy.source_check"
+local source_check = require "sediment.copy.source_check"
 local Journal = require "sediment.copy.journal"
 local reader = require "sediment.copy.reader"
 
@@ -181,7 +181,7 @@ local function go_on(self, log_end, n)
   s.at = log_end
   if s.count == 0 and s.id and s.id ~= self.source:id() then return begin_anew(self) end
   check_source(self)
-  identity.check(self)
+  source_check.check(self)
 end
 
 --- Finds out where it goes on, and that it can. It ends where the source ends now.

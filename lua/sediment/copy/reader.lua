@@ -100,4 +100,18 @@ function reader.digest_at(log, p, offset, times)
   return digest
 end
 
+--- Describes a partition for the check of topic/position.lua.
+---@param log table
+---@param p integer
+---@param offset integer of the position; a broker that has just come back may report an older end
+---@param times boolean whether timestamps count
+---@return sediment.position.log
+function reader.position_log(log, p, offset, times)
+  return {
+    start = log:earliest(p),
+    log_end = log:latest(p, offset),
+    digest_at = function(at) return reader.digest_at(log, p, at, times) end,
+  }
+end
+
 return reader

@@ -6,10 +6,10 @@ local Arrivals = require "sediment.mirror.progress.target_check"
 local Chunk = require "sediment.mirror.target.chunk"
 local RecordSender = require "sediment.mirror.records.sender"
 local RowSender = require "sediment.mirror.rows.sender"
+local SourceCheck = require "sediment.mirror.progress.source_check"
 local core = require "sediment.core"
 local crash_points = require "sediment.base.crash_points"
 local errors = require "sediment.base.errors"
-local landmark = require "sediment.mirror.landmark"
 local letters = require "sediment.mirror.target.dead_letters"
 local progress = require "sediment.mirror.progress"
 local resume = require "sediment.mirror.progress.resume"
@@ -17,8 +17,7 @@ local resume = require "sediment.mirror.progress.resume"
 local must = errors.must
 
 local PIECE_BYTES, ANY_COUNT = 256 * 1024, 2 ^ 30
-local REFRESH_MS, SAVE_MS, SURVEY_MS, VERIFY_MS = 2000, 60000, 8000, 3600000
-local REFRESH_POLLS, SURVEY_POLLS = 4, 8 -- Both grow with the partitions, as the pauses do.
+local REFRESH_MS, SAVE_MS, REFRESH_POLLS = 2000, 60000, 4
 local PASS_BYTES = 12 * 1024 * 1024 -- A local transaction has at most 16 MiB.
 local FAST_LINK_BYTES = 1024 * 1024 -- The engine allows smaller chunks only after a slow commit.
 local LOST = "offsets %.0f to %.0f of %s-%d were deleted before they were mirrored"
@@ -94,10 +93,8 @@ local function save(self)
   self.is_unseen = self.target.is_cluster and not self.is_awaited
   for _, notice in ipairs(self.notices) do self.notify(notice) end
   self.notices = {}
-  if self.progress.landmark then return true end
-  -- Its offset is known only now, so it takes a commit of its own.
-  self.progress.landmark = landmark.choose(self.target, done, self.progress.partitions, bytes)
-  return not self.progress.landmark or must(save(self))
+  -- The offset of a record is known only now, so it takes a commit of its own.
+  return not self.target_check:choose_position(self.progress, done, bytes) or must(save(self))
 end
 
 --- `fields` has the settings, both sides, `notify`, `warn`, `sleep` and `pace`.
@@ -106,11 +103,12 @@ end
 function Session.new(fields)
   local self = setmetatable(fields, Session)
   self.chunk, self.piece, self.room, self.notices = Chunk.new(), core.buffer(), ANY_COUNT, {}
-  self.target_check, self.moved_ms = Arrivals.new(self.target), core.wall_ms()
+  self.target_check, self.moved_ms = Arrivals.new(self.target, self.pace), core.wall_ms()
+  self.source_check = SourceCheck.new(self)
   self.pause_ms = 0
   self.sender = self.settings.changelog and RowSender.new(self, save) or RecordSender.new(self)
   self.refreshed_ms = core.monotonic_ms()
-  self.verified_ms, self.stepped_ms, self.surveyed_ms = self.refreshed_ms, self.refreshed_ms, 0
+  self.stepped_ms = self.refreshed_ms
   return self
 end
 
@@ -133,10 +131,10 @@ local function skip_lost(self, p, start)
   local state, source = self.progress, self.source
   local place = state.partitions[p]
   if source.config["cleanup.policy"]:find "delete" then
-    state.lost = state.lost + start - place.position
-    table.insert(self.notices, LOST:format(place.position, start - 1, source.log.name, p))
+    state.lost = state.lost + start - place.offset
+    table.insert(self.notices, LOST:format(place.offset, start - 1, source.log.name, p))
   end
-  place.position, self.is_changed = start, true
+  place.offset, self.is_changed = start, true
   state.reconcile = state.reconcile or source.is_compacted and "keys" or nil
 end
 
@@ -155,16 +153,15 @@ end
 ---@return integer?, boolean?
 function Session:read_piece(p, bytes_left)
   local state, chunk, piece, source = self.progress, self.chunk, self.piece, self.source
-  local position = state.partitions[p].position
+  local position = state.partitions[p].offset
   piece:clear()
-  local bytes, is_over, has_missed = source:read(p, state.partitions[p], self.ends[p + 1], piece,
+  local read = source:read(p, state.partitions[p], self.ends[p + 1], piece,
     math.min(self.room - chunk.count, ANY_COUNT), math.min(bytes_left, PIECE_BYTES))
-  if not bytes then return skip_lost(self, p, is_over) end
-  if source.is_unverified then progress.doubt_source(state) end
-  source.is_unverified = false
-  state.reconcile = state.reconcile or has_missed and "keys" or nil
-  self.is_changed = self.is_changed or state.partitions[p].position > position
-  return bytes, is_over --[[@as boolean]]
+  if read.lost_until then return skip_lost(self, p, read.lost_until) end
+  if read.is_unverified then progress.doubt_source(state) end
+  if read.may_have_missed then progress.request_key_comparison(state) end
+  self.is_changed = self.is_changed or state.partitions[p].offset > position
+  return read.bytes, read.is_at_end
 end
 
 local function fill_chunk(self, bytes_most)
@@ -172,7 +169,7 @@ local function fill_chunk(self, bytes_most)
   while self.cursor < #self.ends and chunk.count < self.room and chunk.bytes < bytes_most
     and not chunk.is_full do
     local p = self.cursor
-    local is_over = places[p].position >= self.ends[p + 1]
+    local is_over = places[p].offset >= self.ends[p + 1]
     if is_over or self.sender:add(p, bytes_most - chunk.bytes) then
       self.source:stop_reading()
       places[p].read_ms, self.cursor = self.is_held and places[p].read_ms or self.began_ms, p + 1
@@ -222,31 +219,6 @@ local function refresh(self)
   return not self.progress.partitions[self.source.count]
 end
 
-local function seems_reloaded(self, now)
-  local every_ms = math.max(SURVEY_MS, SURVEY_POLLS * self.pause_ms)
-  if core.wall_ms() - self.moved_ms < SURVEY_MS or now - self.surveyed_ms < every_ms then
-    return false
-  end
-  local before = self.recent
-  self.recent, self.surveyed_ms = self.source:recent(self.progress.partitions, self.moved_ms), now
-  return self.recent ~= "" and self.recent ~= before
-end
-
--- A cluster has no topic ids, and a comparison downloads records. So it is made only if the log is
--- shorter, or could have been recreated between two passes.
-local function is_same_on_cluster(self, is_shorter)
-  local now = core.monotonic_ms()
-  local was_away = now - self.stepped_ms >= REFRESH_MS + self.pause_ms
-  local is_due = now - self.verified_ms >= (self.is_awaited and REFRESH_MS or VERIFY_MS)
-  if not (is_shorter or was_away or is_due or seems_reloaded(self, now)) then return true end
-  for p, place in pairs(self.progress.partitions) do
-    local verdict = self.source:judge(p, place)
-    if verdict == "other" or verdict == "rewound" then return false end
-  end
-  self.verified_ms = core.monotonic_ms()
-  return true
-end
-
 -- An open store outlives its directory. Opening the path again could disturb a restore.
 local function check_in_place(self, log)
   if log.is_cluster then return end
@@ -262,20 +234,14 @@ local function begin_pass(self)
   local idle_ms = source.is_cluster and not self.is_awaited and REFRESH_POLLS * self.pause_ms or 0
   local is_fresh = core.monotonic_ms() - self.refreshed_ms < math.max(REFRESH_MS, idle_ms)
   local is_same = is_fresh or refresh(self)
-  local began_ms, ends, overlap = core.wall_ms(), source:ends(places)
-  self.began_ms, self.ends, self.cursor, self.is_held = began_ms, ends, 0, overlap == "held"
+  local began_ms, ends, overlap = core.wall_ms(), source:ends(self.progress)
+  self.began_ms, self.ends, self.cursor, self.is_held = began_ms, ends, 0, overlap == "waiting"
   if overlap == "split" then self.warn("split", SPLIT) end
   self.sender:check()
-  local is_grown, is_shorter = not places[source.count - 1], false
-  for p = 0, source.count - 1 do
-    places[p] = places[p] or resume.new_place(source, p, 0)
-    is_shorter = is_shorter or self.ends[p + 1] < places[p].position
-  end
-  if source.is_cluster then -- Its stable end is also behind after a leader change.
-    is_same = is_same and is_same_on_cluster(self, is_shorter)
-  else
-    is_same = is_same and not is_shorter
-  end
+  local is_grown = not places[source.count - 1]
+  for p = 0, source.count - 1 do places[p] = places[p] or source:new_partition(p, 0) end
+  if self.is_awaited then self.target_check:check_id() end
+  is_same = is_same and self.source_check:is_unchanged(ends)
   if not is_same then
     errors.fail("resync", "topic '%s' of the source has changed", source.log.name)
   end
@@ -306,8 +272,7 @@ function Session:step(bytes_most)
   self.is_caught_up = is_first and self.cursor >= #self.ends
   self.sender:review()
   self.stepped_ms = core.monotonic_ms()
-  -- Otherwise a slow link would carry the last batches again after each pass.
-  self.verified_ms = self.verified_ms + self.stepped_ms - began_ms
+  self.source_check:postpone(self.stepped_ms - began_ms)
   if self.cursor < #self.ends then return bytes, false end
   self.cursor, self.oldest_ms = nil, nil
   if bytes < PIECE_BYTES then self.chunk:clear(true) end

@@ -114,6 +114,14 @@ end
 
 -- ---- the check ----
 
+--- Whether two topic ids are both known, and differ.
+---@param saved? string
+---@param current? string
+---@return boolean
+function position.is_other_topic(saved, current)
+  return saved ~= nil and current ~= nil and saved ~= current
+end
+
 --- The first offset whose tombstone the reader has neither read nor accounted for.
 ---@param at sediment.position
 ---@return integer
@@ -175,8 +183,8 @@ end
 ---@param most? integer all by default
 ---@return sediment.position.verdict
 function position.check(at, log, most)
+  if position.is_other_topic(at.topic_id, log.topic_id) then return "replaced" end
   local has_ids = at.topic_id ~= nil and log.topic_id ~= nil
-  if has_ids and at.topic_id ~= log.topic_id then return "replaced" end
 
   local is_different, has_last = has_diverged(at, log, most or math.huge)
   if is_different then return may_share_prefix(at, log) and "rewound" or "replaced" end

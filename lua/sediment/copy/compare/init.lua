@@ -1,9 +1,9 @@
 -- Whether a copied partition says what its source says, and which of its offsets is which of the source's.
 local core = require "sediment.core"
-local equality = require "sediment.copy.compare.ranges"
+local ranges = require "sediment.copy.compare.ranges"
 local errors = require "sediment.base.errors"
 local expired = require "sediment.copy.target_expiries"
-local identity = require "sediment.copy.source_check"
+local source_check = require "sediment.copy.source_check"
 
 local compare = {}
 
@@ -65,12 +65,12 @@ local function look_closer(self, target)
 end
 
 local function judge(self, tick)
-  local s, target = self.state, equality.side(self, "target", tick)
+  local s, target = self.state, ranges.read(self, "target", tick)
   -- If this run has read all of the source, the digest of what it sent is the source's.
   if self.is_new and target.digest == s.digest then return { only_source = 0, only_target = 0 } end
-  local source = equality.side(self, "source", tick)
+  local source = ranges.read(self, "source", tick)
   if source.digest ~= target.digest and source.count == s.count and s.deleted == 0 then return look_closer(self, target) end
-  return equality.judge(self, source, target)
+  return ranges.compare(self, source, target)
 end
 
 local function verify(self, tick)
@@ -82,13 +82,13 @@ local function verify(self, tick)
   end
   local verdict, difference_found = judge(self, tick)
   if not verdict then errors.fail("corrupt", "partition %d: %s", self.p, difference_found) end
-  if self.source.is_cluster then identity.check(self) end          -- Nothing else reports a topic that was recreated during the run.
+  if self.source.is_cluster then source_check.check(self) end          -- Nothing else reports a topic that was recreated during the run.
   return verdict
 end
 
 local ATTEMPTS = 3                        -- Retention can overtake a read from the log start.
 
---- Reads both ends of a copied partition again, and returns a verdict (equality.lua). Fails with `corrupt` if the target is not what the
+--- Reads both ends of a copied partition again, and returns a verdict (ranges.lua). Fails with `corrupt` if the target is not what the
 --- source has, and where. `tick` hears of each record buffer.
 function compare.verify(partition, tick)
   local verdict, message, code

@@ -4,7 +4,7 @@ local differences = require "sediment.copy.compare.keys"
 local reader = require "sediment.copy.reader"
 local numbers = require "sediment.base.numbers"
 
-local equality = {}
+local ranges = {}
 
 local MANY, MANY_BYTES = 1000, 4 * 1024 * 1024
 local buffer = core.buffer()
@@ -48,7 +48,7 @@ end
 ---@param which "source"|"target"
 ---@param tick? fun(buffer: userdata) is called with each batch of records
 ---@return sediment.copy.side
-function equality.side(partition, which, tick)
+function ranges.read(partition, which, tick)
   local state, at = partition.state, partition[which]
   local first = which == "source" and state.first or state.base
   local start = math.max(at:earliest(partition.p), first)
@@ -79,7 +79,7 @@ end
 --- Compares the latest record of each key in the copied range.
 ---@param partition table
 ---@return sediment.copy.compare.keys
-function equality.differences(partition)
+function ranges.compare_keys(partition)
   local target, p, state = partition.target, partition.p, partition.state
   return differences.find {
     source = partition.source, p = p, first = state.first, position = state.from,
@@ -123,7 +123,7 @@ end
 ---@param deletions_pending? boolean
 ---@return sediment.copy.verdict?, string?
 local function by_key(partition, source, target, deletions_pending)
-  local found = equality.differences(partition)
+  local found = ranges.compare_keys(partition)
   local is_explained = not found.keyless or partition.state.deleted > 0
     and keyless_digest(partition, source) == keyless_digest(partition, target)
   if not is_explained then return nil, "the records differ, and some have no key" end
@@ -149,7 +149,7 @@ end
 ---@param target sediment.copy.side
 ---@param deletions_pending? boolean keys that only the target has are yet to be deleted there
 ---@return sediment.copy.verdict?, string?
-function equality.judge(partition, source, target, deletions_pending)
+function ranges.compare(partition, source, target, deletions_pending)
   local verdict = by_suffix(partition, source, target)
   if verdict then return verdict end
   local function is_compacted(side)
@@ -163,4 +163,4 @@ function equality.judge(partition, source, target, deletions_pending)
     counts:format(numbers.count(source.count, "record"), source.to, numbers.grouped(target.count))
 end
 
-return equality
+return ranges

@@ -119,8 +119,9 @@ local function open_session(self)
   local source = Source.open(connections:store "source", settings.source.path, settings.topic)
   self.source = source
   local target = Target.open(connections:target(), source, settings, fields)
-  local is_same = source.is_cluster and target.is_cluster and settings.topic == settings.target_topic
-    and source.id == Source.cluster_id(target.store) or source.id == target.log:id()
+  local is_same = source.is_cluster and target.is_cluster
+    and settings.topic == settings.target_topic and source.id == target.log:store_id()
+    or source.id == target.local_id
     and core.real_path(settings.source.path) == core.real_path(settings.target.path)
   if is_same then errors.fail("usage", "the source and the target are the same topic") end
   -- A broker applies max.message.bytes to whole batches.
@@ -177,7 +178,7 @@ local function note_progress(self)
   stats.lag, stats.oldest_ms = 0, session.oldest_ms
   for i, log_end in ipairs(session.cursor and session.ends or {}) do
     stats.lag =
-      stats.lag + math.max(0, log_end - (state.partitions[i - 1] or { position = 0 }).position)
+      stats.lag + math.max(0, log_end - progress.offset(state, i - 1))
   end
 end
 

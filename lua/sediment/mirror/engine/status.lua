@@ -53,7 +53,7 @@ end
 local function offset_of(self, topic, p, state)
   local id = core.topic_id(topic)
   if self.role == "target" then return must(topic:latest(p)) end
-  if state and state.partitions[p] then return state.partitions[p].position end
+  if state and state.partitions[p] then return state.partitions[p].offset end
   local commit = must(self.commits:get(self.topic, p, id))
   return commit and commit.offset or 0
 end

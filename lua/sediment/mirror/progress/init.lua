@@ -1,129 +1,196 @@
 -- How far a mirror is. It commits this with its records, as a record of the target's topic
--- __sediment_mirrors, which is compacted and therefore never expires. See docs/format.md.
+-- __sediment_mirrors, which is compacted and therefore never expires. FORMAT.md specifies the text.
 local errors = require "sediment.base.errors"
+local legacy = require "sediment.mirror.progress.legacy"
+local position = require "sediment.topic.position"
 
-local progress = {}
+local Progress = {}
 
----@class sediment.mirror.partition
----@field position integer the next offset to read
----@field checked integer a purged tombstone below this offset was not missed
----@field read_ms integer when the position was last known to be the log end
----@field first? integer the offset of the first mirrored record
----@field first_digest? string
----@field last? integer the offset of the last one
----@field last_digest? string
----@field last_ms? integer its timestamp
----@field samples? string offsets and digests of a few records between those (samples.lua)
----@field digest? string of all of them
----@field sent? integer the least offset that the last record has in the target (arrivals.lua)
+--- The position in one partition of the source, and what the mirror knows beside it.
+---@class sediment.mirror.partition: sediment.position
+---@field read_ms integer when the offset was last known to be the log end
+---@field last_ms? integer the timestamp of the last mirrored record
+---@field digest? string of all mirrored records
+---@field sent? integer the least offset that the last record has in the target (target_check.lua)
 ---@field sent_digest? string
+---@field replay_end? integer records before it may have been sent before (resent_records.lua)
 ---@field gap? integer for a row mirror, the offset after the last missing ones
 ---@field gap_end? integer the log end when it met those
----@field replay_end? integer records before it may have been sent before (replay.lua)
+---@field is_from_0_3? boolean release 0.3.0 has saved it
 
 ---@class sediment.mirror.progress
+---@field partitions table<integer, sediment.mirror.partition> by number
 ---@field topic string of the source
----@field id string the source's topic id, or its cluster's id
+---@field id string the topic id of a local source, or else its cluster's id
+---@field source_topic_id? string of a source on a cluster, if librdkafka reports it
 ---@field origin? string the backup that the source was restored from
 ---@field target_id? string the topic id of a local target
+---@field target_topic_id? string of a target on a cluster, if librdkafka reports it
+---@field target_position? sediment.position after one of its records in a cluster's shared topic
+---@field target_partition? integer of that record
+---@field target_bytes? integer the size of that record's commit
 ---@field records integer
 ---@field lost integer
 ---@field rejected integer
 ---@field reconcile? "keys"|"values" what must be compared once the mirror has caught up
----@field recreated_ms? integer when a recreated source was noticed, until then
+---@field recreated_ms? integer when a recreated source was noticed, until that comparison
+---@field doubt_ms? integer the source may have been rolled back since then, until that comparison
 ---@field clusters? string the source ids of clusters whose records were forwarded (origins.lua)
 ---@field copied? string where a copy of the source ends in the target; its records have no header
 ---@field mutual? integer 1 if the target is mirrored back to the source
----@field doubt_ms? integer the source may have been rolled back since then, until it is compared
----@field landmark? string see landmark.lua
 ---@field rows? integer the target's partitions; this and the rest are for a row mirror (rows/)
 ---@field lacks? "events"|"snapshot" why the source does not have every row
 ---@field truncated? string the position of the newest truncation
----@field table? string what is known of the table; see rows/facts.lua
+---@field table? string see rows/table_info.lua
 ---@field columns? string of the key
 ---@field shape? string of the keys' bytes
 ---@field skipped? string digests of the keys whose last event is a dead letter
 ---@field path? string a digest of the source's directory or address
 ---@field moves? integer 1 if the events of a row may be in several partitions
----@field places table<integer, sediment.mirror.partition> by partition
 
 local HEAD = "mirror 1"
+local ABSENT = "/"
 local UNREADABLE = "the mirror's progress in the target is corrupt, or of a later release"
+
+-- Mirrors of earlier releases read each other's progress, so no field moves. Only legacy.lua uses
+-- those whose names begin with old_.
 local FIELDS = {
   "topic", "id", "origin", "target_id", "records", "lost", "rejected", "reconcile", "recreated_ms",
-  "clusters", "copied", "mutual", "doubt_ms", "landmark", "rows", "lacks", "truncated", "table",
-  "columns", "shape", "moves", "skipped", "path",
+  "clusters", "copied", "mutual", "doubt_ms", "old_target", "rows", "lacks", "truncated", "table",
+  "columns", "shape", "moves", "skipped", "path", "source_topic_id", "target_topic_id",
+  "target_position", "target_partition", "target_bytes",
 }
-local PLACE = {
-  "position", "checked", "read_ms", "first", "first_digest", "last", "last_digest", "samples",
-  "digest", "sent", "sent_digest", "replay_end", "gap", "gap_end", "last_ms",
+local PARTITION_FIELDS = {
+  "offset", "checked", "read_ms", "position", "old_first_digest", "old_last", "old_last_digest",
+  "old_samples", "digest", "sent", "sent_digest", "replay_end", "gap", "gap_end", "last_ms",
 }
-local IS_TEXT = {
-  topic = true, id = true, origin = true, target_id = true, reconcile = true, first_digest = true,
-  last_digest = true, samples = true, digest = true, sent_digest = true, clusters = true,
-  copied = true, landmark = true, lacks = true, truncated = true, table = true, columns = true,
-  shape = true, skipped = true, path = true,
+local BESIDE_POSITION = {
+  "read_ms", "digest", "sent", "sent_digest", "replay_end", "gap", "gap_end", "last_ms",
+}
+local IS_NUMBER = {
+  records = true, lost = true, rejected = true, recreated_ms = true, mutual = true, doubt_ms = true,
+  rows = true, moves = true, target_partition = true, target_bytes = true, offset = true,
+  checked = true, read_ms = true, old_last = true, sent = true, replay_end = true, gap = true,
+  gap_end = true, last_ms = true,
 }
 
-local function line_of(values, names)
+-- `derived` has the fields that are not saved as they are in `values`.
+local function encode_line(names, values, derived)
   local words = {}
   for i, name in ipairs(names) do
-    local value = values[name]
-    words[i] = type(value) == "number" and ("%.0f"):format(value) or value or "/"
+    local value = derived[name] or values[name] or ABSENT
+    words[i] = type(value) == "number" and ("%.0f"):format(value) or value
   end
   return table.concat(words, " ")
 end
 
-local function parse(line, names)
-  local values, i = {}, 0
-  for word in line:gmatch "[^ ]+" do
-    i = i + 1
-    local name = names[i]
-    if name and word ~= "/" then values[name] = IS_TEXT[name] and word or tonumber(word) end
+local function decode_line(names, line, required)
+  local values, next_word = {}, line:gmatch "[^ ]+"
+  for _, name in ipairs(names) do
+    local word = next_word()
+    if not word then break end
+    if IS_NUMBER[name] then
+      values[name] = tonumber(word)
+    elseif word ~= ABSENT then
+      values[name] = word
+    end
+  end
+  for _, name in ipairs(required) do
+    if not values[name] then errors.fail("corrupt", UNREADABLE) end
   end
   return values
 end
 
----@param state sediment.mirror.progress
+---@param progress sediment.mirror.progress
 ---@return string
-function progress.encode(state)
-  local lines, p = { HEAD, line_of(state, FIELDS) }, 0
-  while state.partitions[p] do lines[#lines + 1], p = line_of(state.partitions[p], PLACE), p + 1 end
+function Progress.encode(progress)
+  local in_target = progress.target_position and position.encode(progress.target_position)
+  local lines = { HEAD, encode_line(FIELDS, progress, { target_position = in_target }) }
+  local p = 0
+  while progress.partitions[p] do
+    local part = progress.partitions[p]
+    local derived = { checked = part.floor + 1, position = position.encode(part) }
+    table.insert(lines, encode_line(PARTITION_FIELDS, part, derived))
+    p = p + 1
+  end
   return table.concat(lines, "\n")
 end
 
---- Raises an error object for a text that this release did not write.
+local function decode_partition(line)
+  local values = decode_line(PARTITION_FIELDS, line, { "offset", "checked", "read_ms" })
+  local part = position.decode(values.position or "") or legacy.source_position(values)
+  for _, name in ipairs(BESIDE_POSITION) do part[name] = values[name] end
+  return part
+end
+
+--- Fails for a text that neither this release nor an earlier one has written.
 ---@param text string
 ---@return sediment.mirror.progress
-function progress.decode(text)
+function Progress.decode(text)
   local head, fields, rest = text:match "^([^\n]*)\n([^\n]*)(.*)$"
-  local state, p = parse(head == HEAD and fields or "", FIELDS), 0
-  local is_whole = state.topic and state.id and state.records and state.lost and state.rejected
-  state.partitions = {}
-  for line in (rest or ""):gmatch "[^\n]+" do
-    local place = parse(line, PLACE)
-    is_whole = is_whole and place.position and place.checked and place.read_ms
-    state.partitions[p], p = place, p + 1
+  if head ~= HEAD then errors.fail("corrupt", UNREADABLE) end
+  local progress = decode_line(FIELDS, fields, { "topic", "id", "records", "lost", "rejected" })
+  progress.target_position = position.decode(progress.target_position or "")
+  legacy.convert_target_position(progress)
+  progress.partitions = {}
+  local p = 0
+  for line in rest:gmatch "[^\n]+" do
+    progress.partitions[p] = decode_partition(line)
+    p = p + 1
   end
-  if not is_whole then errors.fail("corrupt", UNREADABLE) end
-  return state
+  return progress
+end
+
+--- The fingerprint of the first mirrored record, if there is one.
+---@param part sediment.mirror.partition
+---@return sediment.fingerprint?
+function Progress.first(part) return part.fingerprints and part.fingerprints[1] end
+
+--- The same of the last one.
+---@param part sediment.mirror.partition
+---@return sediment.fingerprint?
+function Progress.last(part) return part.fingerprints and part.fingerprints[#part.fingerprints] end
+
+--- The next offset to read, also in a partition that the progress does not have yet.
+---@param progress sediment.mirror.progress
+---@param p integer
+---@return integer
+function Progress.offset(progress, p)
+  local part = progress.partitions[p]
+  return part and part.offset or 0
 end
 
 --- By partition, the offset in the target before which records are this source's without a header.
----@param state sediment.mirror.progress
+---@param progress sediment.mirror.progress
 ---@return table<integer, number>
-function progress.copied(state)
+function Progress.copied(progress)
   local ends, p = {}, 0
-  for word in (state.copied or ""):gmatch "%d+" do ends[p], p = tonumber(word), p + 1 end
+  for word in (progress.copied or ""):gmatch "%d+" do
+    ends[p] = tonumber(word)
+    p = p + 1
+  end
   return ends
 end
 
---- Asks for a comparison of values, because the source may have other records than were mirrored.
----@param state sediment.mirror.progress
-function progress.doubt_source(state)
-  local read_ms = 0
-  for _, place in pairs(state.partitions) do read_ms = math.max(read_ms, place.read_ms) end
-  state.reconcile, state.doubt_ms = "values", state.doubt_ms or read_ms
+--- Asks for a comparison of keys, unless one of values is due.
+---@param progress sediment.mirror.progress
+function Progress.request_key_comparison(progress)
+  progress.reconcile = progress.reconcile or "keys"
 end
 
-return progress
+--- Asks for a comparison of values, because the source may have other records than were mirrored.
+---@param progress sediment.mirror.progress
+function Progress.doubt_source(progress)
+  local read_ms = 0
+  for _, part in pairs(progress.partitions) do read_ms = math.max(read_ms, part.read_ms) end
+  progress.reconcile = "values"
+  progress.doubt_ms = progress.doubt_ms or read_ms
+end
+
+--- Call when the requested comparison is done.
+---@param progress sediment.mirror.progress
+function Progress.end_comparison(progress)
+  progress.reconcile, progress.recreated_ms, progress.doubt_ms = nil, nil, nil
+end
+
+return Progress

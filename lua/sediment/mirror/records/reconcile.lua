@@ -30,7 +30,7 @@ local function compare(session, p, compares)
   return differences.find {
     source = source.log, p = p, first = 0, now = target:now(), pace = session.pace,
     may_expire = source.is_cluster or source.config["key.expiry"],
-    position = p < source.count and state.partitions[p].position or nil,
+    position = p < source.count and state.partitions[p].offset or nil,
     is_foreign = target.source_id and function(headers, offset)
       return not target:is_ours(headers, p, offset)
     end,
@@ -95,7 +95,7 @@ end
 -- Counts the other site's values that have reached the source, which no longer has them.
 local function count_returned(way_back, p, found)
   local place = way_back and way_back.partitions[p]
-  return (count_until(found.others, place and place.position - 1 or -1))
+  return (count_until(found.others, place and place.offset - 1 or -1))
 end
 
 --- Whether a recreated source has had time to be filled again.
@@ -105,7 +105,7 @@ function convergence.is_refilled(session)
   local since_ms, now, is_empty = session.progress.recreated_ms, core.wall_ms(), true
   if not since_ms or session.is_awaited then return true end
   if math.abs(now - since_ms) >= REFILL_MS then return true end
-  for _, place in pairs(session.progress.partitions) do is_empty = is_empty and not place.last end
+  for _, place in pairs(session.progress.partitions) do is_empty = is_empty and not place.last_ms end
   return now - session.moved_ms >= (is_empty and EMPTY_MS or QUIET_MS)
 end
 
@@ -125,11 +125,11 @@ function convergence.run(session, save)
   local state, target = session.progress, session.target
   local count, compares = target.log:count(), state.reconcile == "values"
   local is_mutual, deleted, absent, retained = origins.is_mutual(session), 0, 0, 0
-  local way_back = is_mutual and origins.way_back(session.source, target) or nil
+  local way_back = is_mutual and origins.reverse_mirror(session.source, target) or nil
   -- A tombstone of the old source could hide a value that the new one has in another partition.
   local after_ms = state.recreated_ms and count > 1 and tombstone_time(target) or math.huge
   for p = 0, count - 1 do
-    local checked = state.partitions[p] and resume.new_place(session.source, p, 0).checked
+    local floor = state.partitions[p] and session.source:purge_floor(p)
     local found = compare(session, p, compares)
     if compares then
       local lacks, doubts = lacks_values(session, p, found)
@@ -144,7 +144,7 @@ function convergence.run(session, save)
     end
     delete_keys(session, p, stale, save)
     deleted = deleted + #stale
-    if checked then state.partitions[p].checked = math.min(checked, state.partitions[p].position) end
+    if floor then state.partitions[p].floor = math.min(floor, state.partitions[p].offset - 1) end
   end
   if deleted > 0 then
     session.notify(("deleted %d keys that the source no longer has"):format(deleted))

@@ -87,7 +87,7 @@ local function has_read_others(self, event)
     local other = self.waits[i - 1]
     local order = other and position.compare(other.position, event.position)
     local is_later = order and (order > 0 or order == 0 and i - 1 > p)
-    if i - 1 ~= p and session.progress.partitions[i - 1].position < log_end and not is_later then
+    if i - 1 ~= p and session.progress.partitions[i - 1].offset < log_end and not is_later then
       return false
     end
   end

@@ -56,7 +56,7 @@ local function read_source(session)
     end
   end
   for p = 0, session.source.count - 1 do
-    local from, mirrored = log:earliest(p), session.progress.partitions[p].position
+    local from, mirrored = log:earliest(p), session.progress.partitions[p].offset
     -- It reads on while the log grows, because compaction removes a record in favor of a newer one.
     for _ = 1, ROUNDS do
       local to = log:latest(p, mirrored)
@@ -120,7 +120,7 @@ function comparison.run(session, save)
     session.warn("unchecked", UNCHECKED)
   end
   for p, place in pairs(state.partitions) do
-    place.checked = math.min(resume.new_place(session.source, p, 0).checked, place.position)
+    place.floor = math.min(session.source:purge_floor(p), place.offset - 1)
   end
   state.reconcile, state.recreated_ms, state.doubt_ms = nil, nil, nil
   return must(save(session))

@@ -29,12 +29,12 @@ function Sender:add(p, bytes_left)
   local session = self.session
   local state, chunk, piece = session.progress, session.chunk, session.piece
   local place, was_changed = state.partitions[p], session.is_changed
-  local before = check.copy_with(place, "position", place.position)
+  local before = check.copy_with(place, "offset", place.offset)
   local bytes, is_over = session:read_piece(p, bytes_left)
   if not bytes then state.lacks = "events" end
   if not bytes or #piece == 0 then return is_over end
   session:note_head(p)
-  local taken, obstacle = self.rows:add(p, piece, before.position)
+  local taken, obstacle = self.rows:add(p, piece, before.offset)
   chunk.count, chunk.bytes = chunk.count + taken, chunk.bytes + (taken > 0 and bytes or 0)
   state.records = state.records + taken
   if not obstacle then return is_over end

@@ -3,6 +3,7 @@
 -- A topic id does not identify a local store, because machines are cloned from images. So a local
 -- target is recognized by the statuses of mirrors, which are written before their first records.
 -- A cluster is recognized by the progress of the mirrors that write to the source.
+local Progress = require "sediment.mirror.progress"
 local mirror_status = require "sediment.admin.mirror_status"
 local origins = require "sediment.mirror.sharing.origins"
 local reader = require "sediment.copy.reader"
@@ -38,13 +39,14 @@ end
 -- Whether a log has the last records that a mirror has sent; nil if it has cleaned them away.
 local function has_what_was_sent(log, writer)
   local verdict
-  for p, place in pairs(writer.partitions) do
-    if place.last and (p >= log:count() or log:latest(p) <= place.last) then
-      return false
+  for p, part in pairs(writer.partitions) do
+    local last = Progress.last(part)
+    if last then
+      if p >= log:count() or log:latest(p) <= last.offset then return false end
+      local digest = reader.digest_at(log, p, last.offset, true)
+      if digest and digest ~= last.digest then return false end
+      if digest then verdict = true end
     end
-    local digest = place.last and reader.digest_at(log, p, place.last, true)
-    if digest and digest ~= place.last_digest then return false end
-    verdict = verdict or digest and true or nil
   end
   return verdict
 end

@@ -1,5 +1,4 @@
 -- Where a topic's records have come from, by the statuses and the progress of mirrors.
-local Source = require "sediment.mirror.source"
 local Target = require "sediment.mirror.target"
 local errors = require "sediment.base.errors"
 local group_status = require "sediment.admin.group_status"
@@ -34,9 +33,10 @@ local function read_ledger(log)
     local id = key and key:sub(1, #prefix) == prefix and key:match("^[^/]*$", #prefix + 1)
     if id then states[id] = text end
   end
+  local local_id = not log.is_cluster and log:id() or nil
   for id, text in pairs(states) do
     local is_readable, state = pcall(progress.decode, text)
-    states[id] = is_readable and state.target_id == log:id() and state or nil
+    states[id] = is_readable and state.target_id == local_id and state or nil
   end
   return states
 end
@@ -53,7 +53,7 @@ end
 ---@param target sediment.mirror.target
 ---@return string
 function origins.identity(target)
-  return (target.log:id() or Source.cluster_id(target.store)) .. ":" .. target.name
+  return target.log:store_id() .. ":" .. target.name
 end
 
 --- The same of a mirror's source.
@@ -82,7 +82,7 @@ end
 ---@param source sediment.mirror.source
 ---@param target sediment.mirror.target
 ---@return sediment.mirror.progress?, string? id
-function origins.way_back(source, target)
+function origins.reverse_mirror(source, target)
   local own
   for id, writer in pairs(origins.writers(source.log)) do
     own = own or origins.identity(target)
@@ -101,7 +101,7 @@ function origins.is_mutual(session, state)
   if state.mutual or not target.source_id then return state.mutual ~= nil end
   local peer = mirror_status.peer(source.log.where, source.log.name)
   local has_status = not target.is_cluster and next(origins.statuses(target.log, "source", peer))
-  state.mutual = (has_status or not source.is_cluster and origins.way_back(source, target)) and 1
+  state.mutual = (has_status or not source.is_cluster and origins.reverse_mirror(source, target)) and 1
     or nil
   return state.mutual ~= nil
 end

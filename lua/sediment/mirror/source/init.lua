@@ -1,55 +1,52 @@
--- Reads the source of a mirror, and tells whether it is still the log that was mirrored.
-local Cuts = require "sediment.mirror.source.boundaries"
+-- Reads the source of a mirror, and advances the mirror's positions in it.
+local Boundaries = require "sediment.mirror.source.boundaries"
+local Progress = require "sediment.mirror.progress"
 local core = require "sediment.core"
-local ends = require "sediment.copy.endpoint"
+local endpoint = require "sediment.copy.endpoint"
 local errors = require "sediment.base.errors"
+local position = require "sediment.topic.position"
 local reader = require "sediment.copy.reader"
-local samples = require "sediment.mirror.samples"
 local waits = require "sediment.local.waits"
 
 local must = errors.must
 
--- A broker that has just come back may briefly report an older log end.
-local DOUBT_MS = 3000
--- Of delete.retention.ms. The rest is for differing clocks.
-local SHARE = 0.9
--- Each sample can cost the download of a batch.
-local SAMPLES_PER_TOPIC = 4
 local CONFIG_MS = 30000
+-- Of delete.retention.ms. The rest is for differing clocks.
+local SAFE_FRACTION = 0.9
 -- A purge takes two runs of a broker's cleaner, which by default pauses for 15 seconds.
-local UNWATCHED_MS = 10000
+local SAFE_ABSENCE_MS = 10000
+local FINGERPRINTS_PER_READ, INNER_DIGITS = 4, 8
+local EMPTY_DIGEST = ("0"):rep(16)
+local DIGEST_RECORDS, DIGEST_BYTES = 1000, 1024 * 1024
 
 ---@class sediment.mirror.source
----@field log table its end; see ends.lua
----@field id string
----@field origin? string
+---@field log table see copy/endpoint.lua
+---@field id string the id of a local topic, or else of the cluster
+---@field topic_id? string nil on a cluster if librdkafka reports none
+---@field origin? string the backup that it was restored from
 ---@field count integer of partitions
----@field is_compacted boolean
 ---@field is_cluster boolean
+---@field is_compacted boolean
+---@field has_retention boolean its cleanup.policy includes delete
 ---@field config table
----@field reading? { p: integer, reader: any, start: integer }
----@field config_ms? number when the configs were read
+---@field config_ms number when the configs were read
 ---@field opened_ms integer by the wall clock
----@field is_unverified? boolean the last mirrored record was missing when a read began
----@field cuts? sediment.mirror.source.boundaries of a cluster
+---@field reading? { p: integer, reader: any, start: integer }
+---@field boundaries? sediment.mirror.source.boundaries of a cluster
 local Source = {}
 Source.__index = Source
-
-local function kafka() return require "sediment.kafka.core" end
-
----@param store any
----@return string
-function Source.cluster_id(store) return (must(kafka().cluster_id(store)):gsub("[^%w_-]", "_")) end
 
 ---@param store any
 ---@param path string
 ---@param name string
 ---@return sediment.mirror.source
 function Source.open(store, path, name)
-  local log = ends.stored(store, must(store:topic(name)), name, path)
-  local self = setmetatable({ log = log, is_cluster = log.is_cluster }, Source)
-  self.id, self.opened_ms = log:id() or Source.cluster_id(store), core.wall_ms()
-  self.origin, self.cuts = log:origin(), log.is_cluster and Cuts.new(log) or nil
+  local log = endpoint.stored(store, must(store:topic(name)), name, path)
+  local self = setmetatable({
+    log = log, is_cluster = log.is_cluster, id = log:store_id(), topic_id = log:id(),
+    origin = log:origin(), opened_ms = core.wall_ms(), config_ms = -math.huge,
+  }, Source)
+  if log.is_cluster then self.boundaries = Boundaries.new(log) end
   self:refresh()
   return self
 end
@@ -59,191 +56,234 @@ end
 function Source:refresh(is_urgent)
   local now = core.monotonic_ms()
   self.count = self.log:count()
-  local is_recent = self.config_ms and now - self.config_ms < CONFIG_MS
+  local is_recent = now - self.config_ms < CONFIG_MS
   if self.is_cluster and is_recent and not is_urgent then return end
   self.config, self.config_ms = must(self.log.topic:config()), now
   self.is_compacted = self.config["cleanup.policy"]:find "compact" ~= nil
+  self.has_retention = self.config["cleanup.policy"]:find "delete" ~= nil
 end
 
---- Returns where each partition ends now, counted from 1. See cuts.lua for the second result.
----@param places table<integer, sediment.mirror.partition>
+--- Returns where each partition ends now, counted from 1. See boundaries.lua for the second result.
+---@param progress sediment.mirror.progress
 ---@return integer[], string?
-function Source:ends(places)
-  if self.cuts then return self.cuts:next(self.count, places) end
-  local cut = self.log:cut()
-  self.count = #cut
-  return cut
-end
-
---- Describes which records of a cluster before the positions are dated after a time. The records of
---- a recreated topic usually are, and this downloads none.
----@param places table<integer, sediment.mirror.partition>
----@param since_ms integer
----@return string
-function Source:recent(places, since_ms)
-  local words = {}
-  for i, offset in ipairs(must(kafka().offsets_at(self.log.topic, self.count, since_ms))) do
-    local is_read = offset >= 0 and places[i - 1] and offset < places[i - 1].position
-    if is_read then words[#words + 1] = ("%d@%.0f"):format(i - 1, offset) end
-  end
-  return table.concat(words, " ")
+function Source:ends(progress)
+  if self.boundaries then return self.boundaries:next(self.count, progress) end
+  local ends = self.log:cut()
+  self.count = #ends
+  return ends
 end
 
 --- Waits until a local source has passed these ends.
 ---@param scheduler sediment.scheduler
----@param list integer[]
+---@param ends integer[]
 ---@param ms integer
-function Source:wait(scheduler, list, ms)
+function Source:wait(scheduler, ends, ms)
   if self.is_cluster then return end
-  local places, topic = {}, self.log.topic
-  for i, log_end in ipairs(list) do
-    places[3 * i - 2], places[3 * i - 1], places[3 * i] = topic, i - 1, log_end
+  local list, topic = {}, self.log.topic
+  for i, log_end in ipairs(ends) do
+    list[3 * i - 2], list[3 * i - 1], list[3 * i] = topic, i - 1, log_end
   end
-  must(waits.any(scheduler, places, ms, { closed = false, life = core.life(topic) }))
+  must(waits.any(scheduler, list, ms, { closed = false, life = core.life(topic) }))
 end
 
--- ---- identity ----
-
-local function digest_of(key, value, timestamp, headers)
-  return core.digest("", { { key = key, value = value, timestamp = timestamp, headers = headers } },
-    true)
-end
-
-local function is_shorter(self, p, position)
-  if self.log:latest(p) >= position then return false end
-  if not self.is_cluster then return true end
-  return not must(self.log.topic:wait(position - 1, DOUBT_MS, p))
-end
-
-local function has_other_samples(self, p, place)
-  -- A tier's records would have to be downloaded, and a local topic has an id.
-  if self.config["remote.storage.enable"] and not self.is_cluster then return false end
-  local most = self.is_cluster and math.ceil(SAMPLES_PER_TOPIC / self.count) or SAMPLES_PER_TOPIC
-  return samples.differ(self.log, p, place, most)
-end
-
---- Compares a partition with what was mirrored. Returns "same", "unknown" if the last mirrored
---- record has left the log, "rewound" if it may share a prefix with the old log, or "other".
+--- The progress in a partition that the mirror has not read yet.
 ---@param p integer
----@param place sediment.mirror.partition
+---@param offset integer
+---@return sediment.mirror.partition
+function Source:new_partition(p, offset)
+  return { offset = offset, floor = self:purge_floor(p), read_ms = core.wall_ms() }
+end
+
+---@param p integer
+---@return integer floor -1 if it has none
+function Source:purge_floor(p) return self.log:purge_floor(p) or -1 end
+
+-- ---- evidence for progress/source_check.lua ----
+
+--- Whether a progress has the source's ids, as far as both are known.
+---@param progress sediment.mirror.progress
+---@return boolean
+function Source:has_id_of(progress)
+  if self.id ~= progress.id then return false end
+  return not position.is_other_topic(progress.source_topic_id, self.topic_id)
+end
+
+--- Lists the partitions of a cluster in which a mirrored offset is dated after a time. The records
+--- of a recreated topic usually are, and this downloads none.
+---@param progress sediment.mirror.progress
+---@param since_ms integer
 ---@return string
-function Source:judge(p, place)
-  if p >= self.count then return "other" end
-  local start, is_short = self.log:earliest(p), is_shorter(self, p, place.position)
-  if not place.last then return is_short and "other" or "unknown" end
-  if not is_short then
-    local digest = reader.digest_at(self.log, p, place.last, true)
-    -- Locally, a power failure also leaves a gap.
-    local may_lack = place.last < start or self.is_compacted or not self.is_cluster
-    local verdict = digest == place.last_digest and "same" or not digest and may_lack and "unknown"
-    if verdict and not has_other_samples(self, p, place) then return verdict end
+function Source:redated_offsets(progress, since_ms)
+  local offsets_at = require("sediment.kafka.core").offsets_at
+  local words = {}
+  for i, offset in ipairs(must(offsets_at(self.log.topic, self.count, since_ms))) do
+    local is_mirrored = offset >= 0 and offset < Progress.offset(progress, i - 1)
+    if is_mirrored then table.insert(words, ("%d@%.0f"):format(i - 1, offset)) end
   end
-  if start > place.first then return "rewound" end
-  local is_there = self.log:latest(p) > place.first
-  local first = is_there and reader.digest_at(self.log, p, place.first, true)
-  return first == place.first_digest and "rewound" or "other"
+  return table.concat(words, " ")
+end
+
+--- Whether a partition has exactly the records that were mirrored; nil if that is unknown.
+---@param p integer
+---@param part sediment.mirror.partition with at least one record
+---@param pace fun(bytes: integer)
+---@return boolean?
+function Source:has_all_records(p, part, pace)
+  local first, last = Progress.first(part).offset, Progress.last(part).offset
+  if not part.digest or self.log:earliest(p) > first then return nil end
+  local fill = reader.filler(self.log, p, first, last + 1)
+  local buffer, digest = core.buffer(), EMPTY_DIGEST
+  repeat
+    buffer:clear()
+    local count, bytes = fill(buffer, DIGEST_RECORDS, DIGEST_BYTES)
+    digest = core.digest(digest, buffer, true)
+    pace(bytes)
+  until count == 0
+  buffer:free()
+  return digest == part.digest
 end
 
 -- ---- reading ----
+
+-- Adds records that follow the position to its fingerprints, and to the digest of all records.
+local function remember(self, part, records, log_start)
+  local count, later = #records, {}
+  if count == 0 then return end
+  local step = math.ceil(count / FINGERPRINTS_PER_READ)
+  if not Progress.first(part) then
+    part.digest = EMPTY_DIGEST
+    if count > 1 and step > 1 then later[1] = position.fingerprint(records:record(1)) end
+  end
+  for i = step, count - 1, step do
+    local fingerprint = position.fingerprint(records:record(i))
+    fingerprint.digest = fingerprint.digest:sub(1, INNER_DIGITS)
+    table.insert(later, fingerprint)
+  end
+  local last = records:record(count)
+  table.insert(later, position.fingerprint(last))
+  position.remember(part, later, log_start)
+  part.last_ms = last.timestamp
+
+  -- The digest tells an import, which only a local store has, from another topic.
+  if self.is_cluster or self.is_compacted then part.digest = nil end
+  if part.digest then part.digest = core.digest(part.digest, records, true) end
+end
 
 function Source:stop_reading()
   if self.reading then self.reading.reader:close() end
   self.reading = nil
 end
 
--- A cluster knows topics by name only, so the last mirrored record is read again and compared.
-local function open_remote(self, p, place, start, to, records)
-  local from = place.last and place.last >= start and place.last or place.position
-  local open = reader.open(self.log, p, from, to) ---@type any
-  self.reading = { p = p, start = start, reader = open }
-  if from == place.position then return end
-  local offset, key, value, timestamp, headers = open:next()
+-- Returns whether the reader's first record is the last mirrored one. Compaction may have removed
+-- that, and then the record that it has read instead is added to `records`.
+local function skip_last_record(self, last, records)
+  local offset, key, value, timestamp, headers = self.reading.reader:next()
   if not offset and key then errors.fail(value, key) end
-  if offset == from and digest_of(key, value, timestamp, headers) == place.last_digest then
-    return
-  end
-  if offset == from or not self.is_compacted then
+  local record = { key = key, value = value, timestamp = timestamp, headers = headers }
+  local is_there = offset == last.offset
+  if is_there and position.digest(record) == last.digest then return true end
+  if is_there or not self.is_compacted then
     errors.fail("resync", "topic '%s' of the source has changed", self.log.name)
   end
-  self.is_unverified = true
   if offset then must(records:add(offset, key, value, timestamp, headers)) end
+  return false
 end
 
-local function may_have_missed_deletion(self, p, place)
-  local floor = self.log:purge_floor(p) -- The topic may have been compacted earlier.
-  if floor then return floor >= math.max(place.position, place.checked) end
+-- A cluster's reader knows the topic by name only, so it begins with the last mirrored record.
+-- Returns false if that was missing.
+local function begin_reading(self, p, part, start, to, records)
+  local last = self.is_cluster and Progress.last(part)
+  local rereads_last = last and last.offset >= start
+  local from = rereads_last and last.offset or part.offset
+  self.reading = { p = p, start = start, reader = reader.open(self.log, p, from, to) }
+  return not rereads_last or skip_last_record(self, last, records)
+end
+
+-- Call after a gap in the offsets.
+local function may_have_missed_tombstone(self, p, part, to)
+  if not self.is_cluster then -- The topic may have been compacted under an earlier policy.
+    return position.is_purged(position.first_unchecked(part), part.offset, to, self:purge_floor(p))
+  end
   if not self.is_compacted then return false end
-  return math.abs(core.wall_ms() - place.read_ms) >= SHARE * self.config["delete.retention.ms"]
+  -- A cluster has no purge floor, and does not say what delete.retention.ms was in the past.
+  if self.opened_ms - part.read_ms >= SAFE_ABSENCE_MS then return true end
+  local unread_ms = math.abs(core.wall_ms() - part.read_ms)
+  return unread_ms >= SAFE_FRACTION * self.config["delete.retention.ms"]
 end
 
--- A cluster does not say what delete.retention.ms was while the mirror was away.
-local function was_unwatched(self, place)
-  return self.is_cluster and self.is_compacted and self.opened_ms - place.read_ms >= UNWATCHED_MS
-end
+---@class sediment.mirror.read
+---@field lost_until? integer the log start, if it has passed the position; then nothing was read
+---@field bytes? integer the size of the records
+---@field is_at_end? boolean the partition is read to the given offset
+---@field is_unverified? boolean the last mirrored record was missing
+---@field may_have_missed? boolean a tombstone may have been purged before it was read
 
---- Reads the next records of a partition into an empty record buffer, and advances `place`.
---- Returns their size, whether the partition is read to `to`, and whether a deletion may have been
---- missed. Returns nil and the log start instead if that has passed the position.
+--- Reads the next records of a partition into an empty record buffer, and advances the position.
 ---@param p integer
----@param place sediment.mirror.partition
+---@param part sediment.mirror.partition
 ---@param to integer
 ---@param records any
----@param room integer
----@param bytes_left integer
----@return integer?, boolean|integer, boolean?
-function Source:read(p, place, to, records, room, bytes_left)
+---@param max_records integer
+---@param max_bytes integer
+---@return sediment.mirror.read
+function Source:read(p, part, to, records, max_records, max_bytes)
+  local result = {}
   if not (self.reading and self.reading.p == p) then
     self:stop_reading()
     local start = self.log:earliest(p)
-    if start > place.position then return nil, start end
-    if self.is_cluster then
-      open_remote(self, p, place, start, to, records)
-    else
-      self.reading = { p = p, start = start, reader = reader.open(self.log, p, place.position, to) }
-    end
+    if start > part.offset then return { lost_until = start } end
+    result.is_unverified = not begin_reading(self, p, part, start, to, records)
   end
-  local open, start_at_open, before = self.reading.reader, self.reading.start, #records
-  local count, bytes, code = open:fill(records, room - before, bytes_left)
+  local reading, room = assert(self.reading), max_records - #records
+  local count, bytes, code = reading.reader:fill(records, room, max_bytes)
   local is_overtaken = code == "offset_out_of_range"
   if not is_overtaken then must(count, bytes, code) end
-  local is_over = count == 0 and room > before
-  local position = is_over and math.max(place.position, must(open:position()))
-    or #records > 0 and records:offset(#records) + 1 or place.position
-  local has_gap = position - place.position > #records
-  local start =
-    (is_overtaken or has_gap and not self.is_cluster) and self.log:earliest(p) or 0
-  if is_over or is_overtaken or start > place.position then self:stop_reading() end
-  if start > place.position then return nil, start end
+
+  local offset = part.offset
+  result.is_at_end = count == 0 and room > 0
+  if result.is_at_end then
+    offset = math.max(offset, must(reading.reader:position()))
+  elseif #records > 0 then
+    offset = records:offset(#records) + 1
+  end
+  local has_gap = offset - part.offset > #records
+  -- A local reader skips what retention deletes under it.
+  if is_overtaken or has_gap and not self.is_cluster then
+    local start = self.log:earliest(p)
+    if start > part.offset then
+      self:stop_reading()
+      return { lost_until = start }
+    end
+  end
+  if result.is_at_end or is_overtaken then self:stop_reading() end
   must(count, bytes, code)
-  local has_missed = has_gap
-    and (may_have_missed_deletion(self, p, place) or was_unwatched(self, place))
-  -- The digest tells an import from another topic, where there are topic ids.
-  local keeps_digest = not (self.is_cluster or self.is_compacted)
-  if #records > 0 then samples.note(place, records, start_at_open, keeps_digest) end
-  place.position = position
-  return bytes --[[@as integer]], is_over, has_missed
+
+  result.bytes = bytes
+  result.may_have_missed = has_gap and may_have_missed_tombstone(self, p, part, to)
+  remember(self, part, records, reading.start)
+  part.offset = offset
+  return result
 end
 
 --- Takes back the end of the last read, from the record with an index on.
----@param place sediment.mirror.partition
+---@param part sediment.mirror.partition
 ---@param before sediment.mirror.partition a copy from before that read
 ---@param records any
 ---@param index integer
-function Source:unread(place, before, records, index)
+function Source:unread(part, before, records, index)
   self:stop_reading()
-  for name in pairs(place) do place[name] = nil end
-  for name, value in pairs(before) do place[name] = value end
-  local rest, position = {}, records:offset(index)
+  for name in pairs(part) do part[name] = nil end
+  for name, value in pairs(before) do part[name] = value end
+  part.offset = records:offset(index)
+  local rest = {}
   for i = index, #records do rest[i] = true end
   records:remove(rest)
-  local keeps_digest = not (self.is_cluster or self.is_compacted)
-  if #records > 0 then samples.note(place, records, 0, keeps_digest) end
-  place.position = position
+  remember(self, part, records, 0)
 end
 
 function Source:close()
   self:stop_reading()
-  if self.cuts then self.cuts:close() end
+  if self.boundaries then self.boundaries:close() end
 end
 
 return Source

@@ -42,6 +42,18 @@ function Chunk:has_key(key)
   return keys[key] == true
 end
 
+--- Iterates over the runs of records for one partition: topic name, partition, first, last index.
+---@return fun(): string?, integer, integer, integer
+function Chunk:each_span()
+  local spans, i, last = self.spans, -3, 0
+  return function()
+    i = i + 4
+    local first = last + 1
+    last = spans[i + 2] or last
+    return spans[i], spans[i + 1], first, last
+  end
+end
+
 local function end_span(self, topic, p)
   local spans = self.spans
   local n = #spans

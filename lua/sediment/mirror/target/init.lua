@@ -27,6 +27,9 @@ local GROWN = "added partitions to the shared topic '%s', which had %d and now h
 ---@field source_id? string
 ---@field key string of the progress
 ---@field is_cluster boolean
+---@field topic_id? string nil on a cluster if librdkafka reports none
+---@field local_id? string the same, but only of a local topic
+---@field opened_count integer of partitions, when the session began
 ---@field topics table<string, any> by name
 ---@field config table
 ---@field notify fun(message: string)
@@ -99,7 +102,9 @@ function Target.open(store, source, settings, reports)
     log = log, store = store, name = name, source_id = settings.source_id, topics = { [name] = topic },
     key = Target.key_of(name, settings.source_id), is_cluster = log.is_cluster,
     config = must(log.topic:config()), notify = reports.notify, warn = reports.warn, copied = {},
+    topic_id = log:id(), opened_count = log:count(),
   }, Target)
+  if not log.is_cluster then self.local_id = self.topic_id end
   ends.check_replicas(topic, name, self.is_cluster and settings.config.replication or nil)
   self.progress_topic = Ledger.open(self)
   if settings.dead_letter then
@@ -155,19 +160,33 @@ function Target:grow(count)
   if done and self.source_id then self.notify(GROWN:format(self.name, before, count)) end
 end
 
---- Whether no partition has a record. With `ever`, whether none has ever had one.
----@param ever? boolean
+--- Whether no partition has a record.
 ---@return boolean
-function Target:is_empty(ever)
-  for _, waits in ipairs { false, ever and self.is_cluster or nil } do
-    -- A broker that has just come back may briefly report an older log end.
-    if waits then must(self.log.topic:wait(0, DOUBT_MS, 0)) end
-    for p = 0, self.log:count() - 1 do
-      if self.log:latest(p) > (ever and 0 or self.log:earliest(p)) then return false end
-    end
+function Target:is_empty()
+  for p = 0, self.log:count() - 1 do
+    if self.log:latest(p) > self.log:earliest(p) then return false end
   end
   return true
 end
+
+local function are_all_ends_zero(log)
+  for p = 0, log:count() - 1 do
+    if log:latest(p) > 0 then return false end
+  end
+  return true
+end
+
+---@return boolean
+function Target:has_never_had_records()
+  if not are_all_ends_zero(self.log) then return false end
+  if not self.is_cluster then return true end
+  -- A broker that has just come back may briefly report an older log end.
+  must(self.log.topic:wait(0, DOUBT_MS, 0))
+  return are_all_ends_zero(self.log)
+end
+
+---@return boolean
+function Target:is_compacted() return self.config["cleanup.policy"]:find "compact" ~= nil end
 
 --- Warns once about records that the topic will delete as soon as they arrive.
 ---@param records any a record buffer
