@@ -1,5 +1,6 @@
 -- Changes on a real broker that a mirror must notice. spec/kafka/mirroring runs this.
 local core = require "sediment.core"
+local kafka = require "sediment.kafka.core"
 local patient = require "kafka.patient"
 local progress = require "sediment.mirror.progress"
 local real = require "kafka.real"
@@ -89,25 +90,31 @@ describe("a mirror", function()
 
   local function warnings(...) return table.concat(sites.mirror(...).warnings) end
 
-  -- Mirrors once, and lets `change` rewrite each progress that is saved.
-  local function with_progress(change, ...)
+  -- Mirrors once, and lets `rewrite` encode each progress that is saved.
+  local function with_progress(rewrite, ...)
     local encode = progress.encode
-    rawset(progress, "encode", function(state)
-      state = progress.decode(encode(state))
-      for _, place in pairs(state.places) do change(state, place) end
-      return encode(state)
+    rawset(progress, "encode", function(saved)
+      return rewrite(progress.decode(encode(saved)), encode)
     end)
     local ok, why = pcall(sites.mirror, ...)
     rawset(progress, "encode", encode)
     assert(ok, why)
   end
 
+  local function as_release_0_3(saved)
+    local text = ("mirror 1\nt %s / / %d 0 0 / /"):format(saved.id, saved.records)
+    for p = 0, #saved.partitions do
+      local part, only = saved.partitions[p], progress.last(saved.partitions[p])
+      local record = only and ("%d %s"):format(only.offset, only.digest) or "/ /"
+      text = ("%s\n%d 0 %d %s %s"):format(text, part.offset, part.read_ms, record, record)
+    end
+    return text
+  end
+
   for _, when in ipairs { "before", "after" } do
     it("with the progress of 0.3.0 notices a target refilled " .. when .. " its start", function()
       put(here, "own")
-      with_progress(function(state, place)
-        state.landmark, place.samples, place.sent, place.sent_digest = nil, nil, nil, nil
-      end, here, there, "edge")
+      with_progress(as_release_0_3, here, there, "edge")
       if when == "after" then
         start(here, there, "edge")
         assert.same({ {}, "k=own" }, { mirror:stats().warnings, sites.words(there) })
@@ -125,7 +132,77 @@ describe("a mirror", function()
     recreate()
     put(there, "never mirrored")
     assert(there.topic:delete_records(1, 0))
-    assert.matches("could identify it", warnings(there, here))
+    if kafka.topic_id(there.topic) then
+      assert.matches("was replaced", select(2, sites.mirror(there, here)))
+    else
+      assert.matches("could identify it", warnings(there, here))
+    end
+  end)
+
+  describe("with topic ids", function()
+    local function it_with_ids(title, body)
+      it(title, function()
+        if not kafka.topic_id(there.topic) then return pending "needs librdkafka 2.3" end
+        body()
+      end)
+    end
+
+    local function put_same(site)
+      assert(site.topic:append("k", "same", { partition = 0, timestamp = support.now }))
+    end
+
+    for _, when in ipairs { "at its start", "while it runs" } do
+      local function pause()
+        if when == "at its start" then mirror:close() end
+      end
+
+      it_with_ids("notices a source that was refilled with the same records " .. when, function()
+        put_same(there)
+        start(there, here)
+        pause()
+        recreate()
+        put_same(there)
+        if when == "at its start" then start(there, here) end
+        run_until(function() return sites.words(here) == "k=same k=same" end)
+      end)
+
+      it_with_ids("notices a target whose new records have expired " .. when, function()
+        put(here, "own")
+        start(here, there, "edge")
+        pause()
+        recreate()
+        for _ = 1, 5 do put(there, "other") end
+        assert(there.topic:delete_records(5, 0))
+        if when == "at its start" then start(here, there, "edge") end
+        run_until(function() return sites.words(there) == "k=own" end)
+      end)
+    end
+
+    it_with_ids("sends the records of a source that was empty and recreated once", function()
+      start(there, here)
+      recreate()
+      put(there, "new")
+      run_until(function() return sites.words(here) ~= "" end)
+      assert(mirror:wait(PATIENCE_MS))
+      assert.equal("k=new", sites.words(here))
+    end)
+
+    it_with_ids("does not take a target that was refilled with its records for its own", function()
+      put_same(here)
+      start(here, there)
+      recreate()
+      put_same(there)
+      assert.equal("exists", select(3, mirror:wait(PATIENCE_MS)))
+    end)
+
+    it_with_ids("has a copy reject a recreated source whose records have expired", function()
+      put(there, "old")
+      assert.equal(0, select(2, sites.copy(there, here)))
+      recreate()
+      put(there, "never copied")
+      assert(there.topic:delete_records(1, 0))
+      assert.matches("another topic id", (sites.copy(there, here)))
+    end)
   end)
 
   it("resumes silently after the records of an unchanged source have expired", function()
@@ -146,7 +223,10 @@ describe("a mirror", function()
     for _, key in ipairs { "gone", "kept" } do
       assert(there.topic:append(key, "v", { partition = 0 }))
     end
-    with_progress(function(_, place) place.read_ms = core.wall_ms() - 60000 end, there, here)
+    with_progress(function(saved, encode)
+      for _, part in pairs(saved.partitions) do part.read_ms = core.wall_ms() - 60000 end
+      return encode(saved)
+    end, there, here)
     assert(there.topic:alter {
       delete_retention_ms = 0, segment_ms = 1, min_cleanable_dirty_ratio = 0,
     })
