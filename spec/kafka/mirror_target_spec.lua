@@ -197,6 +197,18 @@ describe("a cluster", function()
       end)
     end
 
+    for title, late_ms in pairs { ["at its deadline"] = 0, ["after it"] = 1000 } do
+      it("recognizes the expiry of an earlier release that is dated " .. title, function()
+        begin("one", "1m")
+        assert(hub.topic:roll() and hub.topic:compact { force = true })
+        assert(middle.topic:append("k", nil, {
+          timestamp = support.now + 60000 + late_ms, headers = { ["sediment.source"] = "one" },
+        }))
+        sites.mirror(middle, hub, "middle")
+        assert.equal("renewed", value())
+      end)
+    end
+
     it("lets a deletion pass", function()
       begin("one", "1h")
       assert(one.topic:append("k", nil))
@@ -205,10 +217,13 @@ describe("a cluster", function()
     end)
 
     it("is not read again for a deletion if no key has a ttl", function()
-      local relayed = require "sediment.mirror.relayed"
-      local look_back = relayed.look_back
-      finally(function() relayed.look_back = look_back end)
-      rawset(relayed, "look_back", function(_, _, tombstones) assert.same({}, tombstones) end)
+      local unmarked = require "sediment.topic.unmarked_expiries"
+      local index = unmarked.index
+      finally(function() unmarked.index = index end)
+      rawset(unmarked, "index", function(topic, is_cluster)
+        assert.is_falsy(is_cluster)
+        return index(topic)
+      end)
       begin "one"
       assert(one.topic:append("k", nil))
       assert.same({}, forward "one")

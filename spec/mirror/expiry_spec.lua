@@ -2,6 +2,7 @@
 local sediment = require "sediment"
 local sites = require "mirror.sites"
 local support = require "support"
+local unmarked = require "sediment.topic.unmarked_expiries"
 
 local MINUTE = 60000
 local COMPACT = { cleanup_policy = "compact" }
@@ -77,6 +78,74 @@ describe("a site", function()
     assert(one.topic:append("k", nil))
     mirror(one, hub, "one")
     assert.is_nil(value_of(hub, "k"))
+  end)
+
+  local function last_headers(site)
+    local records, names = support.contents(site.topic, 0), {}
+    for i, header in ipairs(records[#records].headers or {}) do names[i] = header[1] end
+    return table.concat(names, " ")
+  end
+
+  it("sends the header of an expiry first, through mirrors and copies", function()
+    local one, hub, copy, rows = sites.new(COMPACT), sites.new(), sites.new(), sites.new()
+    assert(one.topic:append('{"id":1}', '{"id":1}', { ttl = "1m" }))
+    pass(2, one)
+    mirror(one, hub, "one")
+    assert.equal(0, select(2, sites.copy(hub, copy)))
+    mirror(one, rows, nil, { changelog = "debezium", name = "rows" })
+    assert.equal("sediment.expired sediment.source", last_headers(hub))
+    assert.equal("sediment.expired sediment.source", last_headers(copy))
+    assert.equal("sediment.expired sediment.position", last_headers(rows))
+    assert.is_false(unmarked.are_possible(hub.topic, 0, 0))
+  end)
+
+  it("deletes another's value with a tombstone that is dated at a deadline", function()
+    local one, two, hub = sites.new(COMPACT), sites.new(COMPACT), sites.new()
+    assert(one.topic:append("k", "one", { ttl = "1m" }) and two.topic:append("k", "two"))
+    mirror(one, hub, "one")
+    mirror(two, hub, "two")
+    assert(one.topic:append("k", nil, { timestamp = support.now + MINUTE }))
+    mirror(one, hub, "one")
+    assert.is_nil(value_of(hub, "k"))
+  end)
+
+  describe("with the unmarked expiries of an earlier release", function()
+    local old, hub
+
+    before_each(function()
+      old, hub = sites.new(COMPACT), sites.new()
+      unmarked.expect(old.topic, 0)
+      for _, key in ipairs { "expired", "deleted" } do
+        assert(old.topic:append(key, "old", { ttl = "1m" }))
+      end
+    end)
+
+    local function end_keys()
+      assert(old.topic:append("expired", nil, { timestamp = support.now + MINUTE }))
+      assert(old.topic:append("deleted", nil))
+    end
+
+    it("keeps another's value", function()
+      mirror(old, hub, "old")
+      assert(hub.topic:append("expired", "new") and hub.topic:append("deleted", "new"))
+      end_keys()
+      assert.same({}, mirror(old, hub, "old").warnings)
+      assert.same({ "new" }, { value_of(hub, "expired"), value_of(hub, "deleted") })
+    end)
+
+    for name, send in pairs { copy = sites.copy, mirror = mirror } do
+      it("lets a queue on the target of a " .. name .. " offer only the deletion", function()
+        end_keys()
+        send(old, hub)
+        local deleted = {}
+        assert(assert(hub.store:queue("t", { group = "g" })):work(function(task)
+          for _, record in ipairs(task.records) do
+            if not record.value then table.insert(deleted, record.key) end
+          end
+        end, { timeout_ms = 0 }))
+        assert.same({ "deleted" }, deleted)
+      end)
+    end
   end)
 
   it("erases a key at the other site too", function()

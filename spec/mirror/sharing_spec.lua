@@ -104,13 +104,13 @@ describe("sites", function()
       assert.equal("two", value_of(hub, "k"))
     end)
 
-    it("keep it, and warn, if compaction has hidden why a key was deleted", function()
+    it("keep it if compaction has removed the expired value", function()
       mirror(two, hub, "two")
       pass(20, one)
       for _, site in ipairs { one, hub } do
         assert(site.topic:roll() and site.topic:compact { force = true })
       end
-      assert.matches("may have been expiries", mirror(one, hub, "one").warnings[1])
+      assert.same({}, mirror(one, hub, "one").warnings)
       assert.equal("two", value_of(hub, "k"))
     end)
 

@@ -355,6 +355,8 @@ end
 
 local function copy_chunk(self, chunk)
   if self.before_write then must(self.before_write(buffer)) end
+  local has_key_expiry = self.config["key.expiry"] or self.source_config and self.source_config["key.expiry"]
+  self.expects_unmarked = self.expects_unmarked or expired.expect_unmarked(self.source, self.target, self.p, buffer, has_key_expiry)
   local s = self.state
   s.runs = chunk.runs
   compression.choose(buffer, self.source_config, self.source.is_cluster)

@@ -1,87 +1,142 @@
--- The tombstones that a local target appends for its own expired keys, between the records of a
--- copy or after them. They count in `state.deleted`.
+-- Expiries in a local target. It appends tombstones for its own expired keys, between the records
+-- of a copy or after them, and these count in the journal's `deleted`.
 local core = require "sediment.core"
-local expiries = require "sediment.copy.expiries"
+local expired = require "sediment.metadata.expired"
+local source_header = require "sediment.metadata.source_header"
+local unmarked = require "sediment.topic.unmarked_expiries"
 
-local expired = {}
+local target_expiries = {}
+
+local FOREVER_MS = 2 ^ 62
+
+-- ---- those that arrive from an earlier release ----
+
+local function may_be_from_earlier_release(source, p, offset)
+  if source.is_cluster or not source.topic then return true end
+  return unmarked.are_possible(source.topic, p, offset)
+end
+
+local function has_unmarked_tombstone(records, indexes)
+  for _, i in ipairs(indexes) do
+    if not source_header.without(records:record(i).headers) then return true end
+  end
+  return false
+end
+
+--- Lets a local target's queues recognize the unmarked expiries that a copy or a mirror may
+--- deliver. Call it before the records are appended. Once it returns true, it need not be called
+--- for that partition again.
+---@param source table see endpoint.lua
+---@param target table
+---@param p integer
+---@param records any a record buffer that is not empty
+---@param has_key_expiry boolean either side has that config
+---@return boolean
+function target_expiries.expect_unmarked(source, target, p, records, has_key_expiry)
+  if target.is_cluster then return true end
+  if not may_be_from_earlier_release(source, p, records:offset(1)) then return false end
+  local tombstones = records:endings(0)
+  local has_deadlines = #records:endings(FOREVER_MS) > #tombstones
+  if not has_deadlines then
+    -- An earlier release may have delivered the values.
+    local may_end_values = has_key_expiry or unmarked.is_before_upgrade(target.topic, p, 0)
+    if not (may_end_values and has_unmarked_tombstone(records, tombstones)) then return false end
+  end
+  unmarked.expect(target.topic, p)
+  return true
+end
+
+-- ---- its own ----
 
 ---@param partition table
 ---@return boolean
-function expired.are_possible(partition)
+function target_expiries.are_possible(partition)
   return not partition.target.is_cluster and partition.config["key.expiry"] == true
 end
 
 local function each_record(partition, from, to)
   local target, p = partition.target, partition.p
-  return target:records(p, math.min(to, math.max(from, target:earliest(p))), to)
-end
-
-local function are_expiries(partition, tombstones)
-  expiries.classify(partition.target, partition.p, tombstones)
-  for _, tombstone in ipairs(tombstones) do
-    if tombstone.is_expiry == false then return false end
+  from = math.min(to, math.max(from, target:earliest(p)))
+  local next_record = target:records(p, from, to)
+  return function()
+    local offset, key, value, timestamp, headers = next_record()
+    if not offset then return nil end
+    return { offset = offset, key = key, value = value, timestamp = timestamp, headers = headers }
   end
-  return true
 end
 
---- Whether the target has nothing but such tombstones in a range of offsets.
+local function is_bare_tombstone(record)
+  return record.key ~= nil and not record.value and not record.headers
+end
+
+local function is_own_expiry(partition, record)
+  if expired.is_marked(record.value, record.headers) then return #record.headers == 1 end
+  if not is_bare_tombstone(record) then return false end
+  local topic, p = partition.target.topic, partition.p
+  if not unmarked.is_before_upgrade(topic, p, record.offset) then return false end
+  local index = partition.unmarked_index or unmarked.index(topic)
+  partition.unmarked_index = index
+  if not index:covers(p, record.offset) then index:update(math.huge) end
+  return index:is_expiry(record) or index:is_doubtful(p, record)
+end
+
+--- Whether the target has nothing but its own expiries in a range of offsets.
 ---@param partition table
 ---@param from integer
 ---@param to integer
 ---@return boolean
-function expired.fill(partition, from, to)
-  if to < from or not expired.are_possible(partition) then return false end
-  local tombstones = {}
-  for offset, key, value, timestamp, headers in each_record(partition, from, to) do
-    if value or headers or not key then return false end
-    tombstones[#tombstones + 1] = { key = key, offset = offset, timestamp = timestamp }
+function target_expiries.fill(partition, from, to)
+  if to < from or not target_expiries.are_possible(partition) then return false end
+  for record in each_record(partition, from, to) do
+    if not is_own_expiry(partition, record) then return false end
   end
-  return are_expiries(partition, tombstones)
+  return true
 end
 
-local function digest_of(partition, key, timestamp)
-  return core.digest("", { { key = key, timestamp = timestamp } }, partition.times)
-end
+local function digest_of(partition, record) return core.digest("", { record }, partition.times) end
 
 -- The digests of the source's tombstones among the announced records, by their number.
 local function announced_tombstones(partition)
   local source, p, digests, before = partition.source, partition.p, {}, 0
   local start = source:earliest(p)
   for _, run in ipairs(partition.state.runs) do
-    local to = run[1] + run[2]
-    if to > start then
-      for offset, key, value, timestamp in source:records(p, math.max(start, run[1]), to) do
-        digests[before + offset - run[1] + 1] = not value and digest_of(partition, key, timestamp)
+    local first, length = run[1], run[2]
+    local from, to = math.max(start, first), first + length
+    if from < to then
+      for offset, key, value, timestamp, headers in source:records(p, from, to) do
+        local tombstone = not value and { key = key, timestamp = timestamp, headers = headers }
+        digests[before + offset - first + 1] = tombstone and digest_of(partition, tombstone)
       end
     end
-    before = before + run[2]
+    before = before + length
   end
   return digests
 end
 
---- Returns how many of the announced records have arrived, and how many such tombstones. Where
---- compaction leaves doubt it counts too few, which repeats only records that the target has
---- already removed. Another producer's record makes it more than were announced.
+--- Returns how many of the announced records have arrived, and how many of its own expiries are
+--- among them. Where compaction leaves doubt it counts too few, which repeats only records that the
+--- target has already removed. Another producer's record makes it more than were announced.
 ---@param partition table
 ---@param log_end integer
 ---@return number, integer
-function expired.count_arrived(partition, log_end)
-  local state, arrived, tombstones = partition.state, 0, {}
-  local digests = announced_tombstones(partition)
-  for offset, key, value, timestamp, headers in each_record(partition, state.at, log_end) do
-    local number = offset - state.at - #tombstones + 1
-    local is_bare = key and not value and not headers
-    if is_bare and digests[number] ~= digest_of(partition, key, timestamp) then
-      tombstones[#tombstones + 1] = { key = key, offset = offset, timestamp = timestamp }
+function target_expiries.count_arrived(partition, log_end)
+  local entry, digests = partition.state, announced_tombstones(partition)
+  local arrived, own = 0, 0
+  for record in each_record(partition, entry.at, log_end) do
+    local number = record.offset - entry.at - own + 1
+    -- The copy's tombstones for missed deletions count as the target's. It finds the rest again.
+    local is_missed_deletion = entry.deleting and is_bare_tombstone(record)
+    if not record.value and digests[number] == digest_of(partition, record) then
+      arrived = number
+    elseif is_missed_deletion or is_own_expiry(partition, record) then
+      own = own + 1
+    elseif entry.deleting or is_bare_tombstone(record) then
+      return math.huge, 0
     else
       arrived = number
     end
   end
-  -- The copy's tombstones for missed deletions count as the target's. It finds the rest again.
-  local is_ours = state.deleting and arrived == 0
-    or not state.deleting and are_expiries(partition, tombstones)
-  if not is_ours then return math.huge, 0 end
-  return arrived, #tombstones
+  return arrived, own
 end
 
-return expired
+return target_expiries

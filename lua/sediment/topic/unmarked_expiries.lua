@@ -70,6 +70,7 @@ end
 --- is repeated in each one that has had its key. It needs memory for each record with a deadline.
 ---@class sediment.unmarked_index
 ---@field topic any of a local store or a cluster
+---@field is_relayed? boolean
 ---@field dates table<string, true> by timestamp and key
 ---@field size integer of `dates`
 ---@field first_size? integer after the first pass
@@ -87,9 +88,10 @@ local function clear(self)
 end
 
 ---@param topic any
+---@param is_relayed? boolean it is a cluster's, so its expiries were dated under unknown configs
 ---@return sediment.unmarked_index
-function unmarked.index(topic)
-  local self = setmetatable({ topic = topic }, Index)
+function unmarked.index(topic, is_relayed)
+  local self = setmetatable({ topic = topic, is_relayed = is_relayed }, Index)
   clear(self)
   return self
 end
@@ -111,7 +113,9 @@ local function add_record(self, config, values, key, value, timestamp, headers)
 
   -- A mirror's source and its target each append a tombstone for the same expiry.
   if expired.is_marked(value, headers) then return add_date(self, key, timestamp) end
-  if previous and unmarked.is_dated_for(config, timestamp, previous) then
+  if not previous then return end
+  local is_late = self.is_relayed and timestamp > previous.deadline
+  if is_late or unmarked.is_dated_for(config, timestamp, previous) then
     add_date(self, key, timestamp)
   end
 end

@@ -2,6 +2,7 @@
 local Partitioners = require "sediment.mirror.records.partitioners"
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
+local expired = require "sediment.metadata.expired"
 local mismatches = require "sediment.copy.configs.mismatches"
 local partitioning = require "sediment.admin.partitioning"
 
@@ -109,6 +110,14 @@ function Watch:check()
   mind_neighbors(self)
 end
 
+local function has_expiry(records)
+  for _, i in ipairs(records:endings(0)) do
+    local record = records:record(i)
+    if expired.is_marked(record.value, record.headers) then return true end
+  end
+  return false
+end
+
 --- Call with the records that are about to be sent.
 ---@param p integer
 ---@param records any a record buffer that is not empty
@@ -118,7 +127,7 @@ function Watch:note(p, records)
   if not self.has_keys and records:record(1).key then self.has_keys, has_news = true, true end
   if has_news then compare(self) end
   local may_expire = target.is_cluster and target.source_id and source.config["key.expiry"]
-  if may_expire and not self.has_warned and records:endings(0)[1] then
+  if may_expire and not self.has_warned and has_expiry(records) then
     self.has_sent_expiry = true
     mind_neighbors(self)
   end

@@ -4,6 +4,7 @@ local Sieve = require "sediment.mirror.sharing.filter"
 local Watch = require "sediment.mirror.records.config_check"
 local convergence = require "sediment.mirror.records.reconcile"
 local origins = require "sediment.mirror.sharing.origins"
+local target_expiries = require "sediment.copy.target_expiries"
 
 ---@class sediment.mirror.records.sender
 ---@field session sediment.mirror.session
@@ -15,7 +16,7 @@ Sender.__index = Sender
 ---@return sediment.mirror.records.sender
 function Sender.new(session)
   session.sieve, session.watch = Sieve.new(session), Watch.new(session)
-  return setmetatable({ session = session }, Sender)
+  return setmetatable({ session = session, expects_unmarked = {} }, Sender)
 end
 
 --- Call once the progress is known.
@@ -30,6 +31,14 @@ function Sender:check()
   session.target:review_retention()
 end
 
+local function expect_unmarked(self, p, records)
+  if self.expects_unmarked[p] then return end
+  local source, target = self.session.source, self.session.target
+  local has_key_expiry = source.config["key.expiry"] or target.config["key.expiry"]
+  self.expects_unmarked[p] =
+    target_expiries.expect_unmarked(source.log, target.log, p, records, has_key_expiry)
+end
+
 --- Adds a partition's next piece to the chunk. Returns whether the pass leaves the partition.
 ---@param p integer
 ---@param bytes_left integer
@@ -40,6 +49,7 @@ function Sender:add(p, bytes_left)
   if not bytes then return false end
   session.sieve:apply(p, piece, bytes)
   if #piece == 0 then return is_over end
+  expect_unmarked(self, p, piece)
   session:note_head(p)
   session.target:mind_retention(piece)
   session.chunk:extend(session.target, p, piece, bytes)

@@ -6,6 +6,7 @@ local Writer = require "sediment.mirror.rows.writer"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
+local expired = require "sediment.metadata.expired"
 local facts = require "sediment.mirror.rows.table_info"
 local keys = require "sediment.changelog.keys"
 local last_header = require "sediment.metadata.last_header"
@@ -225,7 +226,8 @@ local function apply(self, record)
   if obstacle then return obstacle ~= "skip" and obstacle or nil end
   if state.skipped then self.large_values:forget_skipped(event.key) end
   local layout = change.row and self.audit:note(event)
-  self.writer:put(event.key, change.row, event.position, event.ms, layout)
+  local is_expiry = expired.is_marked(record.value, record.headers)
+  self.writer:put(event.key, change.row, event.position, event.ms, layout, is_expiry)
 end
 
 --- Adds the rows of a record buffer to the chunk. Returns how many records it has taken, and why it

@@ -1,6 +1,7 @@
 -- Writes a row mirror's rows, and reads them back, also before they are committed.
 local Chunk = require "sediment.mirror.target.chunk"
 local errors = require "sediment.base.errors"
+local expired = require "sediment.metadata.expired"
 local last_header = require "sediment.metadata.last_header"
 local partitioner = require "sediment.topic.partitioner"
 local position = require "sediment.changelog.position"
@@ -45,11 +46,13 @@ end
 ---@param at string its position
 ---@param ms number
 ---@param layout? string see Audit:note
-function Writer:put(key, row, at, ms, layout)
+---@param is_expiry? boolean the deletion is one
+function Writer:put(key, row, at, ms, layout, is_expiry)
   local session = self.session
   local target, headers = session.target, { { position.HEADER, at } }
   headers[2] = target.source_id and { Chunk.SOURCE_HEADER, target.source_id }
   headers[#headers + 1] = layout and { LAYOUT_HEADER, layout }
+  if is_expiry then table.insert(headers, 1, { expired.NAME }) end
   local record = { key = key, value = row, timestamp = math.max(1, ms), headers = headers }
   session.chunk:add(target.name, partition_of(self, key), record)
   self.pending[key] = { row = row or false, position = at }

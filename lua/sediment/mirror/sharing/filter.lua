@@ -1,6 +1,7 @@
 -- Decides which of the records that a mirror has read are sent, and with which codec.
 local Chunk = require "sediment.mirror.target.chunk"
 local Echoes = require "sediment.mirror.sharing.echoes"
+local OldExpiries = require "sediment.mirror.sharing.old_expiries"
 local Replay = require "sediment.mirror.sharing.resent_records"
 local Returns = require "sediment.mirror.sharing.expiry_echoes"
 local Rivals = require "sediment.mirror.sharing.expiry_conflicts"
@@ -29,10 +30,10 @@ Sieve.__index = Sieve
 ---@param session sediment.mirror.session
 ---@return sediment.mirror.sharing.filter
 function Sieve.new(session)
-  local echoes = Echoes.new(session.source, session.target)
+  local echoes, old = Echoes.new(session.source, session.target), OldExpiries.new(session)
   return setmetatable({
-    session = session, rivals = Rivals.new(session), replay = Replay.new(session),
-    echoes = echoes, returns = Returns.new(session, echoes),
+    session = session, rivals = Rivals.new(session, old), replay = Replay.new(session, old),
+    echoes = echoes, returns = Returns.new(session, echoes, old),
     carry_schemas =
       registry.carrier(session.source.log.store, session.target.store, session.settings.registry),
   }, Sieve)

@@ -188,6 +188,15 @@ end
 ---@return boolean
 function Target:is_compacted() return self.config["cleanup.policy"]:find "compact" ~= nil end
 
+--- Whether compaction may have purged a tombstone. A cluster does not say.
+---@param p integer
+---@return boolean
+function Target:may_have_purged(p) return self.is_cluster or self.log:purge_floor(p) >= 0 end
+
+--- The time before which tombstones may have been purged.
+---@return number
+function Target:tombstone_horizon() return self:now() - self.config["delete.retention.ms"] end
+
 --- Warns once about records that the topic will delete as soon as they arrive.
 ---@param records any a record buffer
 function Target:mind_retention(records)
