@@ -40,13 +40,19 @@ function mirror_status.peer(path, topic) return mirror_status.shorten(path .. " 
 
 local host ---@type string?
 
+local function read_host_name()
+  local file = io.open "/proc/sys/kernel/hostname"
+  if not file then return "" end
+  local name = file:read "*l"
+  file:close()
+  return name or ""
+end
+
 --- A digest that differs in a backup or a clone of the store, unless that takes its place.
 ---@param path string of the store
 ---@return string
 function mirror_status.home(path)
-  local file = not host and io.open "/proc/sys/kernel/hostname"
-  host = host or file and file:read "*l" or ""
-  if file then file:close() end
+  host = host or read_host_name()
   return core.digest("", { { key = host, value = path } })
 end
 
@@ -60,7 +66,8 @@ function mirror_status.encode(status) return status_text.encode(LAYOUT, status) 
 function mirror_status.decode(metadata)
   local counts = { records = 0, errors = 0, lost = 0, rejected = 0 }
   local status = status_text.decode(LAYOUT, metadata, counts)
-  return status and status.name and status.role and status.peer and status or nil
+  if not status then return nil end
+  if status.name and status.role and status.peer then return status end
 end
 
 return mirror_status

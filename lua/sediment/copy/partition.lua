@@ -2,7 +2,6 @@
 local core = require "sediment.core"
 local crash_points = require "sediment.base.crash_points"
 local batches = require "sediment.copy.batches"
-local compression = require "sediment.copy.compression"
 local deletions = require "sediment.copy.missed_deletions"
 local errors = require "sediment.base.errors"
 local expired = require "sediment.copy.target_expiries"
@@ -359,7 +358,7 @@ local function copy_chunk(self, chunk)
   self.expects_unmarked = self.expects_unmarked or expired.expect_unmarked(self.source, self.target, self.p, buffer, has_key_expiry)
   local s = self.state
   s.runs = chunk.runs
-  compression.choose(buffer, self.source_config, self.source.is_cluster)
+  reader.choose_codec(buffer, self.source_config, self.source.is_cluster)
   s.after = s.digest == "unknown" and s.digest or core.digest(s.digest, buffer, self.times)
   write_journal(self)
   append_all(self, chunk)
@@ -370,7 +369,7 @@ end
 
 -- Appends tombstones for the deletions that the copy has missed, announced in the journal like other records.
 local function delete_missed(self)
-  local s, missed = self.state, deletions.missed(self)
+  local s, missed = self.state, deletions.find(self)
   for first = 1, #missed, CHUNK_RECORDS do
     buffer:clear()
     for i = first, math.min(#missed, first + CHUNK_RECORDS - 1) do

@@ -1,4 +1,4 @@
--- Reads one partition of either end of a copy or a mirror (ends.lua).
+-- Reads one partition of a source or a target (endpoint.lua) into record buffers.
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
 local remote = require "sediment.local.remote"
@@ -16,27 +16,30 @@ local reader = {}
 ---@field position? fun(self): integer?
 ---@field close fun(self)
 
+-- Also returns a failure that comes after some records.
 local function fill_from_log(range, buffer, room, bytes_left)
   local count, bytes, message, code = core.fill(range, buffer, room, bytes_left)
   if count == 0 and message then return nil, message, code end
-  return count, bytes, nil, message and { message, code }
+  return count, bytes, nil, message and { message = message, code = code }
+end
+
+-- Calls a function that may need a block of a topic's remote tier. A directory has none.
+local function call(topic, f, ...)
+  if topic then return remote.call(topic, f, ...) end
+  return f(...)
 end
 
 local function open_local(log, p, from, to)
   local topic, failure = log.topic, nil
-  local function call(...)
-    if topic then return remote.call(topic, ...) end
-    return (...)(select(2, ...))
-  end
   -- Otherwise the target could keep a value that a power failure takes from the source. A source
   -- that cannot be flushed must still be drained.
   if topic and must(topic:config())["cleanup.policy"]:find "compact" then waits.flush(topic, p) end
-  local range = must(call(core.range_reader, topic or log.partition, p, from, to))
+  local range = must(call(topic, core.range_reader, topic or log.partition, p, from, to))
   return {
     fill = function(_, ...)
-      if failure then return nil, failure[1], failure[2] end
+      if failure then return nil, failure.message, failure.code end
       local count, bytes, code
-      count, bytes, code, failure = call(fill_from_log, range, ...)
+      count, bytes, code, failure = call(topic, fill_from_log, range, ...)
       return count, bytes, code
     end,
     position = function() return range:position() end,
@@ -44,16 +47,25 @@ local function open_local(log, p, from, to)
   }
 end
 
--- For an end that changes the records as `copy_records` adds them to a buffer.
-local function changing(log, open)
-  local read = core.buffer()
-  local function fill(_, buffer, ...)
-    read:clear()
-    local count, bytes, code = open:fill(read, ...)
-    log.copy_records(buffer, read)
-    return count, bytes, code
-  end
-  return { fill = fill, close = function() open:close() read:free() end }
+-- For an endpoint that changes the records as its `copy_records` adds them to a buffer.
+local function with_conversion(log, inner)
+  local unconverted = core.buffer()
+  return {
+    fill = function(_, buffer, ...)
+      unconverted:clear()
+      local count, bytes, code = inner:fill(unconverted, ...)
+      log.copy_records(buffer, unconverted)
+      return count, bytes, code
+    end,
+    close = function()
+      inner:close()
+      unconverted:free()
+    end,
+  }
+end
+
+local function open_cluster(log, p, from, to)
+  return must(require("sediment.kafka.core").reader(log.topic, p, from, to))
 end
 
 ---@param log table
@@ -62,9 +74,10 @@ end
 ---@param to integer
 ---@return sediment.copy.reader
 function reader.open(log, p, from, to)
-  local open = not log.is_cluster and open_local(log, p, from, to)
-    or must(require("sediment.kafka.core").reader(log.topic, p, from, to))
-  return log.copy_records and changing(log, open) or open
+  local open = log.is_cluster and open_cluster or open_local
+  local inner = open(log, p, from, to)
+  if log.copy_records then return with_conversion(log, inner) end
+  return inner
 end
 
 --- The same as a function that is `fill` but raises, and that closes the reader at the end.
@@ -74,14 +87,29 @@ end
 ---@param to integer
 ---@return fun(buffer: any, room: integer, bytes_left: integer): integer, integer
 function reader.filler(log, p, from, to)
-  local open = from < to and reader.open(log, p, from, to)
+  local inner = from < to and reader.open(log, p, from, to)
   return function(buffer, room, bytes_left)
-    if not open then return 0, 0 end
-    local count, bytes, code = open:fill(buffer, room, bytes_left)
-    if not count or count == 0 then open = open:close() and false end
-    must(count, bytes, code)
-    return count --[[@as integer]], bytes
+    if not inner then return 0, 0 end
+    local count, bytes, code = inner:fill(buffer, room, bytes_left)
+    if not count or count == 0 then
+      inner:close()
+      inner = false
+    end
+    return must(count, bytes, code), bytes
   end
+end
+
+--- Gives a record buffer its codec, and returns the name. A local reader has noted that of the
+--- batches, but not of the append buffer, which is compressed later. librdkafka does not report a
+--- batch's codec at all, so records from a cluster get the cheapest one.
+---@param records any
+---@param config? table of the source
+---@param is_cluster? boolean the source is
+---@return string?
+function reader.choose_codec(records, config, is_cluster)
+  local name = config and config["compression.type"]
+  if name == "producer" and is_cluster then name = "lz4" end
+  return records:codec(name)
 end
 
 --- The digest of the record at an offset, or nil if there is none.

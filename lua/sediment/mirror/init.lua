@@ -6,6 +6,7 @@ local Worker = require "sediment.mirror.engine.worker"
 local address = require "sediment.base.address"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
+local errors = require "sediment.base.errors"
 local new_open = require "sediment.api.open"
 local options = require "sediment.mirror.options"
 local service = require "sediment.scheduler.service"
@@ -14,7 +15,8 @@ local Mirror = service.class "mirror"
 
 local function is_orphaned(settings, handles)
   for _, store in pairs(handles) do
-    if store.closed or store.plain and core.life(store.plain).closed then return true end
+    if store.closed then return true end
+    if store.plain and core.life(store.plain).closed then return true end
   end
   return Connections.is_orphaned(settings)
 end
@@ -33,16 +35,18 @@ local function new(given, host_scheduler)
   end
   local engine, message, code ---@type any, string?, string?
   if runtime.is_threaded then
-    engine, message, code = Worker.start(settings, scheduler --[[@as sediment.scheduler]])
+    engine, message, code = errors.catch(Worker.start, settings, scheduler)
   else
     engine = Engine.new(settings, scheduler)
   end
   if not engine then return nil, message, code end
-  local stats = { state = "standby", records = 0, errors = 0, lost = 0, rejected = 0 }
-  stats.warnings = {}
+  local stats = {
+    state = "standby", records = 0, errors = 0, lost = 0, rejected = 0, warnings = {},
+  }
   local self = setmetatable({
-    settings = settings, engine = engine, scheduler = scheduler or Scheduler.blocking, name = settings.name,
-    label = ("mirror '%s' of %s"):format(settings.name, settings.topic), owns_scheduler = runtime.is_owned,
+    settings = settings, engine = engine, name = settings.name,
+    label = ("mirror '%s' of %s"):format(settings.name, settings.topic),
+    scheduler = scheduler or Scheduler.blocking, owns_scheduler = runtime.is_owned,
     is_orphaned = function() return is_orphaned(settings, runtime.handles) end,
   }, Mirror)
   if runtime.is_threaded then engine.is_over = function() return service.is_over(self) end end

@@ -1,4 +1,5 @@
--- Turns the options of sediment.mirror into a settings. Usage errors are raised without a position.
+-- Checks the options of sediment.mirror, and turns them into its settings. Usage errors are raised
+-- without a position.
 local Placeholders = require "sediment.changelog.placeholders"
 local Scheduler = require "sediment.scheduler"
 local address = require "sediment.base.address"
@@ -10,6 +11,28 @@ local opened = require "sediment.api.opened"
 local registry = require "sediment.registry"
 
 local options = {}
+
+---@class sediment.mirror.side
+---@field path string
+---@field options table of sediment.open
+---@field store? any a local store of the program, to use instead
+---@field open? function replaces sediment.open
+
+---@class sediment.mirror.settings
+---@field source sediment.mirror.side
+---@field target sediment.mirror.side
+---@field topic string
+---@field target_topic string
+---@field name string
+---@field source_id? string
+---@field dead_letter? string
+---@field changelog? "debezium"
+---@field placeholder? string
+---@field registry? table as the option of `open`
+---@field config table of a new target topic
+---@field codec? string of a cluster's producer, once the source has had compressed records
+---@field linger_ms integer
+---@field state_dir? string has the lock if no store is local and writable
 
 local LINGER_MS, LINGER_MAX_MS, NAME_MAX = 250, 60000, 200
 local INTERNAL = {
@@ -44,7 +67,7 @@ function options.target_error(name)
   return INTERNAL[name] and ("the target's topic %s is internal"):format(check.shown(name)) or nil
 end
 
-local function check_values(given)
+local function check_types(given)
   if type(given) ~= "table" then reject("table of options expected, got %s", type(given)) end
   for name, value in pairs(given) do
     local kind = KNOWN[name]
@@ -54,6 +77,9 @@ local function check_values(given)
     end
   end
   if not given.topic then reject "topic: string expected, got nil" end
+end
+
+local function check_names(given)
   for _, name in ipairs { "topic", "target_topic", "dead_letter" } do
     if given[name] and not core.check_topic_name(given[name]) then
       reject("%s: %s is not a topic name", name, check.shown(given[name]))
@@ -67,6 +93,9 @@ local function check_values(given)
     local why = given[name] and options.name_error(given[name])
     if why then reject("%s: %s", name, why) end
   end
+end
+
+local function check_values(given)
   local is_valid, problem = pcall(cluster_configs.read_locally, given.config or {})
   if not is_valid then reject("config: %s", check.bare(problem)) end
   local ms = given.linger_ms or LINGER_MS
@@ -115,7 +144,8 @@ local function choose_scheduler(given, host_scheduler, handle)
   if given.scheduler and host_scheduler then
     reject 'scheduler: this module has its own; use require "sediment"'
   end
-  if not given.scheduler then return host_scheduler or handle and handle.scheduler, false end
+  if host_scheduler then return host_scheduler, false end
+  if not given.scheduler then return handle and handle.scheduler, false end
   local ok, scheduler = pcall(Scheduler.from_option, given.scheduler)
   if not ok then reject("%s", tostring(scheduler):match "%((.*)%)$" or scheduler) end
   return scheduler, true
@@ -123,23 +153,28 @@ end
 
 -- A directory that is yet to be created gets the name that it will have.
 local function absolute(path)
+  local real = core.real_path(path)
+  if real then return real end
   local parent, name = path:match "^(.-)([^/]+)/*$"
-  parent = parent and core.real_path(parent == "" and "." or parent)
-  return core.real_path(path) or parent and parent:gsub("/$", "") .. "/" .. name or path
+  if not parent then return path end
+  parent = core.real_path(parent == "" and "." or parent)
+  if not parent then return path end
+  return parent:gsub("/$", "") .. "/" .. name
 end
 
 -- What was declared before a fork also includes tables.
 local function deferred_topics(handle)
   local topics = {}
-  for _, declared in ipairs(handle.deferred or {}) do
-    topics[#topics + 1] = declared.partitions and declared or nil
+  if not (handle and handle.deferred) then return topics end
+  for _, declared in ipairs(handle.deferred) do
+    if declared.partitions then table.insert(topics, declared) end
   end
   return topics
 end
 
 -- The program's own local store is used where the engine runs beside it. Otherwise the program
 -- maintains that store, and the mirror's connection need not.
-local function settle_side(side, handle, scheduler, is_threaded)
+local function choose_connection(side, handle, scheduler, is_threaded)
   local store = side.store
   side.store = nil
   if address.is_cluster(side.path) then return end
@@ -147,19 +182,29 @@ local function settle_side(side, handle, scheduler, is_threaded)
     handle:topics()
     for _, topic in ipairs(deferred_topics(handle)) do topic:partitions() end
   end
-  if store and not is_threaded and (handle and handle.scheduler) == scheduler then
-    side.store = handle and handle.plain or not handle and store or nil
-  elseif store and is_threaded then
-    side.options.background = false
-  end
   side.path = absolute(side.path)
+  if not store then return end
+  if is_threaded then
+    side.options.background = false
+  elseif handle and handle.scheduler == scheduler then
+    side.store = handle.plain
+  elseif not handle and not scheduler then
+    side.store = store
+  end
 end
 
 local function config_of(given, handle)
-  for _, topic in ipairs(not given.config and handle and deferred_topics(handle) or {}) do
-    if topic.name == (given.target_topic or given.topic) and topic.given then return topic.given end
+  if given.config then return given.config end
+  local name = given.target_topic or given.topic
+  for _, topic in ipairs(deferred_topics(handle)) do
+    if topic.name == name and topic.given then return topic.given end
   end
-  return given.config or {}
+  return {}
+end
+
+local function has_place_for_lock(settings)
+  if settings.state_dir or not address.is_cluster(settings.target.path) then return true end
+  return not (address.is_cluster(settings.source.path) or settings.source.options.readonly)
 end
 
 ---@class sediment.mirror.runtime
@@ -172,6 +217,8 @@ end
 ---@param host_scheduler? sediment.scheduler
 ---@return sediment.mirror.settings, sediment.mirror.runtime
 function options.take(given, host_scheduler)
+  check_types(given)
+  check_names(given)
   check_values(given)
   local source, source_handle = side_of(given, "source")
   local target, target_handle = side_of(given, "target")
@@ -187,16 +234,14 @@ function options.take(given, host_scheduler)
     config = config_of(given, target_handle), changelog = given.changelog,
     placeholder = given.placeholder,
     registry = given.registry or source.options.registry or target.options.registry,
-    linger_ms = given.linger_ms or LINGER_MS, state_dir = target.options.state_dir
-    or source.options.state_dir,
+    linger_ms = given.linger_ms or LINGER_MS,
+    state_dir = target.options.state_dir or source.options.state_dir,
   }
-  local has_lock = not address.is_cluster(target.path) or settings.state_dir
-    or not (address.is_cluster(source.path) or source.options.readonly)
-  if host_scheduler and not has_lock then
+  if host_scheduler and not has_place_for_lock(settings) then
     reject "the workers need a writable directory to elect one; open the target with state_dir"
   end
-  settle_side(source, source_handle, scheduler, is_threaded)
-  settle_side(target, target_handle, scheduler, is_threaded)
+  choose_connection(source, source_handle, scheduler, is_threaded)
+  choose_connection(target, target_handle, scheduler, is_threaded)
   return settings, {
     scheduler = scheduler, is_owned = is_owned, is_threaded = is_threaded,
     handles = { source_handle, target_handle },

@@ -13,8 +13,8 @@ local text = require "sediment.command.text"
 local follow = {}
 
 local NAME = "sediment copy"
--- Before the first success these are mistakes in the command, not outages.
-local MISTAKES = {
+-- Before the first success these are usage errors, not outages.
+local USAGE_ERRORS = {
   not_found = true, unknown_topic = true, unauthorized = true, busy = true, policy = true,
 }
 
@@ -42,8 +42,8 @@ local function is_mirror(given) return given.follow or given.source_id or given.
 ---@param given table
 ---@return boolean
 function follow.is_wanted(given)
-  return (is_mirror(given) or given.name or given.dead_letter or given.placeholder) and true
-    or false
+  if is_mirror(given) then return true end
+  return (given.name or given.dead_letter or given.placeholder) ~= nil
 end
 
 local function settings_of(given, configs)
@@ -69,10 +69,10 @@ end
 local function failure_of(step, given)
   local stats = step.stats
   if stats.state == "standby" then return "another process is running this mirror", "busy" end
-  local is_mistake = step.passes == 0 and MISTAKES[stats.code]
-  if stats.state == "failed" or stats.state == "retrying" and (is_mistake or not given.follow) then
-    return stats.error, stats.code
-  end
+  if stats.state == "failed" then return stats.error, stats.code end
+  if stats.state ~= "retrying" then return nil end
+  local is_usage_error = step.passes == 0 and USAGE_ERRORS[stats.code]
+  if is_usage_error or not given.follow then return stats.error, stats.code end
 end
 
 local function run(engine, given)
@@ -86,7 +86,8 @@ local function run(engine, given)
     for i, notice in ipairs(step.notices) do
       if not (message and i == #step.notices) then complain(notice) end
     end
-    if message or not given.follow and step.completed > 0 then return message, code end
+    if message then return message, code end
+    if step.completed > 0 and not given.follow then return end
     pause(step.delay_ms)
   end
 end
@@ -107,7 +108,8 @@ function follow.execute(given, configs)
   local engine = Engine.new(settings)
   local message, code = shared_tables.finally(function()
     local target = engine.connections.stores.target
-    if target then shared_tables.update("copy", target, { settings.target_topic, settings.dead_letter }) end
+    if not target then return end
+    shared_tables.update("copy", target, { settings.target_topic, settings.dead_letter })
   end, run, engine, given)
   local stats = engine:close().stats
   if message then return nil, message, code end

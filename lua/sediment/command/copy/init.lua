@@ -8,7 +8,6 @@ local errors = require "sediment.base.errors"
 local follow = require "sediment.command.copy.follow"
 local groups = require "sediment.copy.groups"
 local Journal = require "sediment.copy.journal"
-local mirrored = require "sediment.copy.mirrored"
 local mismatches = require "sediment.copy.configs.mismatches"
 local offsets = require "sediment.local.offsets"
 local open_transactions = require "sediment.command.open_transactions"
@@ -201,6 +200,23 @@ local function check_extra_partitions(self, from, to)
   end
 end
 
+local MIRRORED = "topic '%s' of the target has records that were not copied there, and a mirror's progress: a plain copy cannot " ..
+  "continue from a mirror; let the mirror catch up instead, and position consumer groups with `sediment groups GROUP --seek`"
+
+-- Whether a mirror has written to the topic. It fails if the copy may not read their progress.
+local function has_mirror(target)
+  local progress_topic, prefix = target.store:topic "__sediment_mirrors", target.name .. "/"
+  if not progress_topic then return false end
+  local next_record, _, _, reader = progress_topic:records { partition = 0, isolation = "uncommitted" }
+  for _, key in next_record do
+    if key and key:sub(1, #prefix) == prefix then
+      if reader then reader:close() end
+      return true
+    end
+  end
+  return false
+end
+
 -- Finds out where each partition that the target has resumes.
 local function begin_partitions(self, config, times)
   local count, numbers = self.target:count(), self.source:numbers()
@@ -210,7 +226,8 @@ local function begin_partitions(self, config, times)
       local partition = Partition.new(self.source, self.target, self.journal, p, times, config)
       partition.before_write = self.carry_schemas
       local _, message, code = errors.catch(partition.begin, partition)
-      if code then errors.fail(code, partition.has_foreign and mirrored.explain(self.target) or message) end
+      if partition.has_foreign and errors.catch(has_mirror, self.target) then message = MIRRORED:format(self.target.name) end
+      if code then errors.fail(code, message) end
       self.partitions[#self.partitions + 1] = partition
     end
   end

@@ -59,7 +59,7 @@ local function look_closer(self, target)
   local found, left, missing = difference(self, target.start)
   if found then return nil, found end
   local compacts = errors.must(self.target.topic:config())["cleanup.policy"]:find "compact"
-  if left < s.count and (target.trimmed or compacts) then return { only_source = s.count - left, only_target = 0 } end
+  if left < s.count and (target.is_trimmed or compacts) then return { only_source = s.count - left, only_target = 0 } end
   return nil, ("%.0f records were copied, but the target has %.0f; the first missing record is at target offset %.0f"):format(
     s.count, left, missing or s.base + left)
 end

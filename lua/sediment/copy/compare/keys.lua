@@ -3,17 +3,18 @@
 local core = require "sediment.core"
 local record_size = require "sediment.topic.record_size"
 
-local differences = {}
+local compare_keys = {}
 
+-- A key's latest record is summarized as one of these, or as the digest of its value.
 local DELETED, UNDECIDED = 0, 1
-local ROUNDS = 8
+local MAX_ROUNDS = 8
 
----@class sediment.mirror.comparison
----@field source table an end; see ends.lua
+---@class sediment.copy.key_comparison
+---@field source table see copy/endpoint.lua
 ---@field p integer
 ---@field first integer the source's records before this offset do not count
----@field position? integer nor do keys with a record from here on; nil if it lacks the partition
----@field fingerprint fun(record: table): string? nil if its key does not count
+---@field offset? integer nor do keys with a record from here on; nil if it lacks the partition
+---@field digest fun(record: table): string? nil if its key does not count
 --- Calls its argument with each record of the target, as the iterator of topic:records returns it.
 ---@field scan fun(visit: function)
 ---@field is_foreign? fun(headers: table?, offset: integer): boolean of a record in the target
@@ -23,7 +24,7 @@ local ROUNDS = 8
 
 --- The tables map keys to the timestamp of their latest record: in the target, but for the last two
 --- in the source. Only `others` and `overridden` cover keys that another source has written last.
----@class sediment.copy.compare.keys
+---@class sediment.copy.key_differences
 ---@field only_target table<string, integer> values of which the source has no record
 ---@field tombstones table<string, integer> the same for tombstones
 ---@field deleted table<string, integer> values that the source has deleted
@@ -34,81 +35,91 @@ local ROUNDS = 8
 ---@field only_source table<string, integer> values of which the target has no record
 ---@field keyless? boolean the source has records that this comparison does not cover
 
--- Either side may already have deleted a value whose deadline has passed.
+local function is_value(summary) return type(summary) == "string" end
+
 local function summarize(self, key, value, timestamp, headers)
   if not value then return DELETED end
+  -- Either side may already have deleted a value whose deadline has passed.
   local deadline = headers and core.deadline(headers)
   if deadline and deadline <= self.now then return UNDECIDED end
-  return self.fingerprint { key = key, value = value, timestamp = timestamp, headers = headers }
-    or UNDECIDED
+  local record = { key = key, value = value, timestamp = timestamp, headers = headers }
+  return self.digest(record) or UNDECIDED
+end
+
+local function read_range(self, from, to, source, pace)
+  for offset, key, value, timestamp, headers in self.source:records(self.p, from, to) do
+    pace(record_size(key, value, headers))
+    if offset >= self.offset then
+      if key then source.latest[key] = UNDECIDED end
+    elseif key then
+      source.latest[key] = summarize(self, key, value, timestamp, headers)
+      if self.is_foreign then source.times[key] = timestamp end
+    else
+      source.has_keyless = true
+    end
+  end
 end
 
 -- It reads on while the log grows, because compaction removes a record in favor of a newer one.
-local function latest_in_source(self, pace, times)
-  local source, p, position, latest, keyless = self.source, self.p, self.position, {}, nil
-  local from = position and math.max(source:earliest(p), self.first)
-  for _ = 1, position and ROUNDS or 0 do
-    local to = source:latest(p, position)
+local function read_source(self, pace)
+  local source = { latest = {}, times = {} }
+  if not self.offset then return source end
+  local from = math.max(self.source:earliest(self.p), self.first)
+  for _ = 1, MAX_ROUNDS do
+    local to = self.source:latest(self.p, self.offset)
     if to <= from then break end
-    for offset, key, value, timestamp, headers in source:records(p, from, to) do
-      pace(record_size(key, value, headers))
-      if key then
-        latest[key] = offset >= position and UNDECIDED
-          or summarize(self, key, value, timestamp, headers)
-        times[key] = self.is_foreign and timestamp
-      end
-      keyless = keyless or not key and offset < position
-    end
+    read_range(self, from, to, source, pace)
     from = to
   end
-  return latest, keyless
+  return source
 end
 
-local function foreign_kind(self, wanted, wanted_ms, key, value, timestamp, headers)
-  local has = summarize(self, key, value, timestamp, headers)
-  if not wanted then return type(has) == "string" and "others" or nil end
-  local counts = type(wanted) == "string" or wanted == DELETED and not self.may_expire
-  return counts and wanted_ms > timestamp and has ~= wanted and "overridden" or nil
-end
+-- These two return the field of the differences that a record of the target belongs to, if any.
 
-local function kind_of(self, wanted, key, value, timestamp, headers)
+local function classify_own(self, wanted, key, value, timestamp, headers)
   if wanted == UNDECIDED then return nil end
   if not wanted then return value and "only_target" or "tombstones" end
   if wanted == DELETED then return value and "deleted" or nil end
   if not value then return "hidden" end
-  return summarize(self, key, value, timestamp, headers) ~= wanted and "changed" or nil
+  if summarize(self, key, value, timestamp, headers) ~= wanted then return "changed" end
 end
 
----@param self sediment.mirror.comparison
----@return sediment.copy.compare.keys
-function differences.find(self)
+local function classify_foreign(self, wanted, wanted_ms, key, value, timestamp, headers)
+  local actual = summarize(self, key, value, timestamp, headers)
+  if not wanted then return is_value(actual) and "others" or nil end
+  if wanted == UNDECIDED or actual == wanted then return nil end
+  if wanted == DELETED and self.may_expire then return nil end
+  if wanted_ms > timestamp then return "overridden" end
+end
+
+---@param self sediment.copy.key_comparison
+---@return sediment.copy.key_differences
+function compare_keys.find(self)
   local pace = self.pace or function() end
-  local times = {}
-  local latest, keyless = latest_in_source(self, pace, times)
-  local found, kinds = {
+  local source = read_source(self, pace)
+  local latest, times = source.latest, source.times
+  local found = {
     only_target = {}, tombstones = {}, deleted = {}, hidden = {}, changed = {}, only_source = {},
-    others = {}, overridden = {}, keyless = keyless,
-  }, {}
+    others = {}, overridden = {}, keyless = source.has_keyless,
+  }
+  local fields = {} -- By each key of the target, the field that has it, or false.
   self.scan(function(offset, key, value, timestamp, headers)
     pace(record_size(key, value, headers))
     if not key then return end
-    if kinds[key] then found[kinds[key]][key] = nil end
-    local kind
+    if fields[key] then found[fields[key]][key] = nil end
+    local field, number
     if self.is_foreign and self.is_foreign(headers, offset) then
-      kind = foreign_kind(self, latest[key], times[key], key, value, timestamp, headers)
+      field = classify_foreign(self, latest[key], times[key], key, value, timestamp, headers)
+      number = field == "others" and offset or times[key]
     else
-      kind = kind_of(self, latest[key], key, value, timestamp, headers)
+      field, number = classify_own(self, latest[key], key, value, timestamp, headers), timestamp
     end
-    if kind then
-      found[kind][key] = kind == "overridden" and times[key] or kind == "others" and offset
-        or timestamp
-    end
-    kinds[key] = kind or false
+    if field then found[field][key] = number end
+    fields[key] = field or false
   end)
   for key, wanted in pairs(latest) do
     pace(0)
-    local is_missing = type(wanted) == "string" and kinds[key] == nil
-    if is_missing then found.only_source[key] = times[key] or 0 end
+    if is_value(wanted) and fields[key] == nil then found.only_source[key] = times[key] or 0 end
   end
   return found
 end
@@ -119,10 +130,10 @@ end
 ---@param partitions integer
 ---@param now integer
 ---@return integer
-function differences.tombstone_time(config, partitions, now)
+function compare_keys.tombstone_time(config, partitions, now)
   if partitions == 1 then return now end
   local limit_ms = config["message.timestamp.before.max.ms"] or math.huge
   return math.max(1, now - math.floor(math.min(limit_ms, 2 ^ 52) / 2))
 end
 
-return differences
+return compare_keys

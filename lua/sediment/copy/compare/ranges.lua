@@ -1,19 +1,19 @@
 -- Whether a copied partition equals its source, although either side may have been cleaned since.
 local core = require "sediment.core"
-local differences = require "sediment.copy.compare.keys"
-local reader = require "sediment.copy.reader"
+local compare_keys = require "sediment.copy.compare.keys"
 local numbers = require "sediment.base.numbers"
+local reader = require "sediment.copy.reader"
 
 local ranges = {}
 
-local MANY, MANY_BYTES = 1000, 4 * 1024 * 1024
+local READ_RECORDS, READ_BYTES = 1000, 4 * 1024 * 1024
 local buffer = core.buffer()
 
----@class sediment.copy.side the copied range of one end, as far as that end still has it
----@field at table the end
+---@class sediment.copy.range the copied range in one endpoint, as far as that still has it
+---@field log table the endpoint
 ---@field start integer
 ---@field to integer
----@field trimmed boolean retention has deleted a part of the range
+---@field is_trimmed boolean retention has deleted a part of the range
 ---@field count integer
 ---@field digest string
 
@@ -22,18 +22,19 @@ local buffer = core.buffer()
 ---@field only_source integer records or keys that the target has cleaned away
 ---@field only_target integer those that the source's retention has deleted
 
---- Returns the number and the digest of a side's records after the first `skip`.
+--- Returns the number and the digest of a range's records after the first `skip`.
 ---@param partition table
----@param side table
+---@param range table
 ---@param skip integer
 ---@param tick? fun(buffer: userdata)
 ---@return integer, string
-local function digest_of(partition, side, skip, tick)
-  local read = reader.filler(side.at, partition.p, side.start, math.max(side.start, side.to))
+local function digest_of(partition, range, skip, tick)
+  local read = reader.filler(range.log, partition.p, range.start, math.max(range.start, range.to))
   local count, digest = 0, ("0"):rep(16)
   repeat
     buffer:clear()
-    local n = read(buffer, skip > 0 and math.min(skip, MANY) or MANY, MANY_BYTES)
+    local room = skip > 0 and math.min(skip, READ_RECORDS) or READ_RECORDS
+    local n = read(buffer, room, READ_BYTES)
     if skip > 0 then
       skip = skip - n
     else
@@ -47,21 +48,21 @@ end
 ---@param partition table
 ---@param which "source"|"target"
 ---@param tick? fun(buffer: userdata) is called with each batch of records
----@return sediment.copy.side
+---@return sediment.copy.range
 function ranges.read(partition, which, tick)
-  local state, at = partition.state, partition[which]
-  local first = which == "source" and state.first or state.base
-  local start = math.max(at:earliest(partition.p), first)
-  local side = { at = at, start = start, trimmed = start > first }
-  side.to = which == "source" and state.from or state.at
-  side.count, side.digest = digest_of(partition, side, 0, tick)
-  return side
+  local entry, log = partition.state, partition[which]
+  local first, to = entry.first, entry.from
+  if which == "target" then first, to = entry.base, entry.at end
+  local start = math.max(log:earliest(partition.p), first)
+  local range = { log = log, start = start, to = to, is_trimmed = start > first }
+  range.count, range.digest = digest_of(partition, range, 0, tick)
+  return range
 end
 
 --- Retention removes a prefix, so the records that both sides still have are their last ones.
 ---@param partition table
----@param source sediment.copy.side
----@param target sediment.copy.side
+---@param source sediment.copy.range
+---@param target sediment.copy.range
 ---@return sediment.copy.verdict?
 local function by_suffix(partition, source, target)
   local surplus = source.count - target.count
@@ -69,7 +70,7 @@ local function by_suffix(partition, source, target)
   if surplus < 0 then
     longer, shorter = target, source
   end
-  if surplus ~= 0 and not shorter.trimmed then return nil end
+  if surplus ~= 0 and not shorter.is_trimmed then return nil end
   local digest = longer.digest
   if surplus ~= 0 then digest = select(2, digest_of(partition, longer, math.abs(surplus))) end
   if digest ~= shorter.digest then return nil end
@@ -78,16 +79,16 @@ end
 
 --- Compares the latest record of each key in the copied range.
 ---@param partition table
----@return sediment.copy.compare.keys
+---@return sediment.copy.key_differences
 function ranges.compare_keys(partition)
-  local target, p, state = partition.target, partition.p, partition.state
-  return differences.find {
-    source = partition.source, p = p, first = state.first, position = state.from,
+  local target, p, entry = partition.target, partition.p, partition.state
+  return compare_keys.find {
+    source = partition.source, p = p, first = entry.first, offset = entry.from,
     now = core.wall_ms(),
-    fingerprint = function(record) return core.digest("", { record }, partition.times) end,
+    digest = function(record) return core.digest("", { record }, partition.times) end,
     scan = function(visit)
-      local start = math.max(target:earliest(p), state.base)
-      for offset, key, value, timestamp, headers in target:records(p, start, state.at) do
+      local start = math.max(target:earliest(p), entry.base)
+      for offset, key, value, timestamp, headers in target:records(p, start, entry.at) do
         visit(offset, key, value, timestamp, headers)
       end
     end,
@@ -96,11 +97,11 @@ end
 
 --- Tombstones that only the target has do not affect the records without a key.
 ---@param partition table
----@param side sediment.copy.side
+---@param range sediment.copy.range
 ---@return string
-local function keyless_digest(partition, side)
-  local digest, to = "", math.max(side.start, side.to)
-  for _, key, value, timestamp, headers in side.at:records(partition.p, side.start, to) do
+local function keyless_digest(partition, range)
+  local digest, to = "", math.max(range.start, range.to)
+  for _, key, value, timestamp, headers in range.log:records(partition.p, range.start, to) do
     local record = { value = value, timestamp = timestamp, headers = headers }
     if not key then digest = core.digest(digest, { record }, partition.times) end
   end
@@ -117,24 +118,27 @@ local function size(map)
   return n
 end
 
----@param partition table
----@param source sediment.copy.side
----@param target sediment.copy.side
----@param deletions_pending? boolean
----@return sediment.copy.verdict?, string?
+local function has_same_keyless_records(partition, source, target)
+  if partition.state.deleted == 0 then return false end
+  return keyless_digest(partition, source) == keyless_digest(partition, target)
+end
+
+-- Returns a key that cleanup does not explain, and how it differs.
+local function find_unexplained(found, source, target, deletions_pending)
+  local key = next(found.changed) or next(found.deleted) or next(found.hidden)
+  if key then return key, "has another value in the target" end
+  key = next(found.only_source)
+  if key and not target.is_trimmed then return key, "is missing in the target" end
+  if source.is_trimmed or deletions_pending then return nil end
+  return next(found.only_target), "is only in the target; if it was just deleted, copy again"
+end
+
 local function by_key(partition, source, target, deletions_pending)
   local found = ranges.compare_keys(partition)
-  local is_explained = not found.keyless or partition.state.deleted > 0
-    and keyless_digest(partition, source) == keyless_digest(partition, target)
-  if not is_explained then return nil, "the records differ, and some have no key" end
-  local key = next(found.changed) or next(found.deleted) or next(found.hidden)
-  local how = "has another value in the target"
-  if not key and not target.trimmed then
-    key, how = next(found.only_source), "is missing in the target"
+  if found.keyless and not has_same_keyless_records(partition, source, target) then
+    return nil, "the records differ, and some have no key"
   end
-  if not key and not source.trimmed and not deletions_pending then
-    key, how = next(found.only_target), "is only in the target; if it was just deleted, copy again"
-  end
+  local key, how = find_unexplained(found, source, target, deletions_pending)
   if key then return nil, ("key '%s' %s"):format(key:sub(1, 100), how) end
   return {
     by_key = true,
@@ -145,15 +149,15 @@ end
 
 --- Returns nil and the difference if cleanup does not explain it.
 ---@param partition table
----@param source sediment.copy.side
----@param target sediment.copy.side
+---@param source sediment.copy.range
+---@param target sediment.copy.range
 ---@param deletions_pending? boolean keys that only the target has are yet to be deleted there
 ---@return sediment.copy.verdict?, string?
 function ranges.compare(partition, source, target, deletions_pending)
   local verdict = by_suffix(partition, source, target)
   if verdict then return verdict end
-  local function is_compacted(side)
-    return side.count < side.to - side.start and side.at:may_compact(partition.p)
+  local function is_compacted(range)
+    return range.count < range.to - range.start and range.log:may_compact(partition.p)
   end
   if partition.state.deleted > 0 or is_compacted(source) or is_compacted(target) then
     return by_key(partition, source, target, deletions_pending)

@@ -6,7 +6,7 @@ local WEEK_MS = 7 * DAY_MS
 -- A local transaction's limit. The source may have had a higher limit than it has now.
 local RECORD_BYTES = 16 * MIB
 
----@class sediment.mirror.heir
+---@class sediment.copy.new_topic
 ---@field own table<string, any> the source's own configs, and the saved defaults that count as such
 ---@field source? table<string, any> all of the source's configs, for a mirror or of a cluster
 ---@field is_mirror? boolean
@@ -15,42 +15,43 @@ local RECORD_BYTES = 16 * MIB
 
 local function copied(value) return value end
 local function never() return nil end
-local function local_only(value, heir) if not heir.is_cluster then return value end end
+local function local_only(value, topic) if not topic.is_cluster then return value end end
 
 -- A source that waits for its readers may delete at once what they have read. The target would
 -- delete it unread.
-local function waits(heir) return (heir.own["retention.groups"] or "") ~= "" end
+local function waits_for_groups(topic) return (topic.own["retention.groups"] or "") ~= "" end
 
-local function retention_ms(value, heir)
-  if not waits(heir) or value == -1 or (value or 0) > WEEK_MS then return value end
+local function retention_ms(value, topic)
+  if not value or not waits_for_groups(topic) then return value end
+  if value == -1 or value > WEEK_MS then return value end
 end
 
-local function retention_bytes(value, heir)
-  -- A limit in bytes is for one source's disk.
-  if not heir.is_shared and (value == -1 or not waits(heir)) then return value end
+local function retention_bytes(value, topic)
+  if topic.is_shared then return nil end -- A limit in bytes is for one source's disk.
+  if value == -1 or not waits_for_groups(topic) then return value end
 end
 
 -- The margin is for the source id's header, and for a codec that does less well.
-local function record_room(_, heir)
-  local bytes = math.max(heir.source["max.message.bytes"], RECORD_BYTES) + MIB
+local function record_limit(_, topic)
+  local bytes = math.max(topic.source["max.message.bytes"], RECORD_BYTES) + MIB
   return math.min(bytes, INT32_MAX)
 end
 
 -- A batch must fit into a segment.
-local function segment_room(value, heir)
-  return value and math.max(value, record_room(nil, heir))
+local function segment_size(value, topic)
+  return value and math.max(value, record_limit(nil, topic))
 end
 
 local function unlimited() return "forever" end
 
---- `rule(value, heir)` returns the target's value, or nil for its default. `mirror` replaces it for
+--- `rule(value, topic)` returns the target's value, or nil for its default. `mirror` replaces it for
 --- a mirror. With `saved`, the source's saved default counts as its own value, because the target
 --- could otherwise delete at another time. So does a broker's default that is longer than `usual`.
 ---@type table<string, { rule: function, mirror: function?, saved: boolean?, usual: integer? }>
 inheritance.CONFIGS = {
   ["cleanup.policy"] = {
     rule = copied, saved = true,
-    mirror = function(_, heir) return heir.source["cleanup.policy"] end, -- or a broker's default
+    mirror = function(_, topic) return topic.source["cleanup.policy"] end, -- or a broker's default
   },
   ["retention.ms"] = { rule = retention_ms, saved = true, usual = WEEK_MS },
   ["retention.bytes"] = { rule = retention_bytes, saved = true },
@@ -64,8 +65,8 @@ inheritance.CONFIGS = {
   ["policy.script"] = { rule = copied },
   ["policy.interval.ms"] = { rule = copied },
 
-  ["max.message.bytes"] = { rule = copied, mirror = record_room },
-  ["segment.bytes"] = { rule = copied, mirror = segment_room },
+  ["max.message.bytes"] = { rule = copied, mirror = record_limit },
+  ["segment.bytes"] = { rule = copied, mirror = segment_size },
   ["message.timestamp.type"] = { rule = copied, mirror = function() return "CreateTime" end },
   ["message.timestamp.before.max.ms"] = { rule = copied, mirror = unlimited },
   ["message.timestamp.after.max.ms"] = { rule = copied, mirror = unlimited },
@@ -90,21 +91,30 @@ inheritance.CONFIGS = {
   ["local.retention.bytes"] = { rule = copied },
 }
 
+local RAISES_LIMIT = { [record_limit] = true, [segment_size] = true, [unlimited] = true }
+
+local function rule_of(row, topic, keeps_limits)
+  if not (topic.is_mirror and row.mirror) then return row.rule end
+  if keeps_limits and RAISES_LIMIT[row.mirror] then return row.rule end
+  return row.mirror
+end
+
+local function value_in_source(name, row, topic)
+  if topic.own[name] ~= nil then return topic.own[name] end
+  if not (row.usual and topic.source) then return nil end
+  local default = topic.source[name]
+  if default and (default < 0 or default > row.usual) then return default end
+end
+
 --- A config that only a cluster has is copied. The target may still be unable to have it.
----@param heir sediment.mirror.heir
+---@param topic sediment.copy.new_topic
 ---@param keeps_limits? boolean even a mirror's target gets the source's limits on records
 ---@return table<string, any>
-function inheritance.configs(heir, keeps_limits)
+function inheritance.configs(topic, keeps_limits)
   local configs = {}
-  for name, value in pairs(heir.own) do configs[name] = value end
+  for name, value in pairs(topic.own) do configs[name] = value end
   for name, row in pairs(inheritance.CONFIGS) do
-    local rule = heir.is_mirror and row.mirror or row.rule
-    if keeps_limits and (rule == record_room or rule == segment_room or rule == unlimited) then
-      rule = row.rule
-    end
-    local value, actual = heir.own[name], row.usual and heir.source and heir.source[name]
-    if not value and actual and (actual < 0 or actual > row.usual) then value = actual end
-    configs[name] = rule(value, heir)
+    configs[name] = rule_of(row, topic, keeps_limits)(value_in_source(name, row, topic), topic)
   end
   return configs
 end

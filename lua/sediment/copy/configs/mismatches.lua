@@ -4,13 +4,16 @@ local units = require "sediment.admin.units"
 
 local mismatches = {}
 
-local FOREVER = 2 ^ 62
+local FOREVER, HOUR_MS = 2 ^ 62, 3600000
 
 local function has_policy(config, policy) return config["cleanup.policy"]:find(policy) ~= nil end
 
 local function retention(config, name)
-  return has_policy(config, "delete") and config[name] >= 0 and config[name] or math.huge
+  if not has_policy(config, "delete") or config[name] < 0 then return math.huge end
+  return config[name]
 end
+
+local function limit_ms(config, name) return config[name] or FOREVER end
 
 local function shown(config, name)
   local value = config[name]
@@ -32,9 +35,10 @@ function mismatches.deletion(source, target)
   for _, name in ipairs { "retention.ms", "retention.bytes" } do
     if retention(target, name) < retention(source, name) then table.insert(names, name) end
   end
-  for _, name in ipairs { "delete.retention.ms", "min.compaction.lag.ms" } do
-    local is_shorter = compacts and has_policy(source, "compact") and target[name] < source[name]
-    if is_shorter then table.insert(names, name) end
+  if compacts and has_policy(source, "compact") then
+    for _, name in ipairs { "delete.retention.ms", "min.compaction.lag.ms" } do
+      if target[name] < source[name] then table.insert(names, name) end
+    end
   end
   return sentence("the target will delete records that the source keeps", target, names)
 end
@@ -48,7 +52,7 @@ end
 --- Scripts are compared by their text, because each store has its own names.
 ---@param source table
 ---@param target table
----@param source_log table an end; see ends.lua
+---@param source_log table see copy/endpoint.lua
 ---@param target_log table
 ---@return string?
 function mismatches.policy(source, target, source_log, target_log)
@@ -80,13 +84,13 @@ function mismatches.rejection(source, target)
   if target["max.message.bytes"] < source["max.message.bytes"] then
     table.insert(names, "max.message.bytes")
   end
-  -- Even the source's own limit rejects records that have aged since.
-  local before, after = "message.timestamp.before.max.ms", "message.timestamp.after.max.ms"
-  local checks_times = not mismatches.timestamps(source, target)
-  if checks_times and (target[before] or FOREVER) < FOREVER then table.insert(names, before) end
-  -- Kafka's default is an hour, and few records are dated ahead by more.
-  if checks_times and (target[after] or FOREVER) < math.min(source[after] or FOREVER, 3600000) then
-    table.insert(names, after)
+  if not mismatches.timestamps(source, target) then
+    local before, after = "message.timestamp.before.max.ms", "message.timestamp.after.max.ms"
+    -- Even the source's own limit rejects records that have aged since.
+    if limit_ms(target, before) < FOREVER then table.insert(names, before) end
+    -- Kafka's default is an hour, and few records are dated ahead by more.
+    local needed_ms = math.min(limit_ms(source, after), HOUR_MS)
+    if limit_ms(target, after) < needed_ms then table.insert(names, after) end
   end
   return sentence("the target may reject records that the source has accepted", target, names)
 end
@@ -101,9 +105,8 @@ function mismatches.expiry(source, target)
     return "the target hides keys when their ttl expires, but does not delete them (key.expiry)"
   end
   local lag = "max.compaction.lag.ms"
-  local is_later = has_policy(source, "compact") and target[lag] > source[lag]
-  return sentence("the target deletes expired values later than the source", target,
-    { is_later and lag or nil })
+  if not has_policy(source, "compact") or target[lag] <= source[lag] then return nil end
+  return sentence("the target deletes expired values later than the source", target, { lag })
 end
 
 --- A record keeps its partition number, where the target's other producers may not put its key.
@@ -117,7 +120,8 @@ function mismatches.placement(source_count, target_count, ours, theirs)
   if source_count ~= target_count then
     return start .. ("it has %d, and the source %d"):format(target_count, source_count)
   end
-  if source_count == 1 or not (ours and theirs) or ours == theirs then return nil end
+  if not (ours and theirs) then return nil end
+  if source_count == 1 or ours == theirs then return nil end
   return start .. ("its partitioner is %s, and the source's %s"):format(theirs, ours)
 end
 

@@ -11,27 +11,22 @@ local tasks = require "sediment.scheduler.tasks"
 
 local must, plain_open = errors.must, new_open()
 
+local ROLES = { "source", "target" }
 local TIMEOUT_MS, TRANSFER_MS, LONGEST_MS = 10000, 30000, 240000
 -- The transaction of a machine that has failed hides later records from readers until it times out.
 -- A commit ends the lingering, so a long one only makes the batches full.
-local SETTINGS = {
+local CLIENT_DEFAULTS = {
   ["transaction.timeout.ms"] = 30000, ["session.timeout.ms"] = 6000, ["linger.ms"] = 100,
   ["reconnect.backoff.max.ms"] = 1000, ["queued.max.messages.kbytes"] = 16384,
 }
 
----@class sediment.mirror.side
----@field path string
----@field options table of sediment.open
----@field store? any a local store of the program, to use instead
----@field open? function replaces sediment.open
-
 ---@class sediment.mirror.engine.connections
 ---@field settings sediment.mirror.settings
 ---@field scheduler sediment.scheduler
----@field stores table<string, any> by role
----@field locks table<string, any>
----@field is_readonly? boolean the source is
----@field slow_ms? integer replaces the default limits of new clients
+---@field stores table<"source"|"target"|"state", any>
+---@field locks table<"source"|"target"|"state", any>
+---@field is_source_readonly? boolean
+---@field extended_ms? integer replaces the default timeouts of new clients
 ---@field batch_size? integer
 local Connections = {}
 Connections.__index = Connections
@@ -40,30 +35,45 @@ Connections.__index = Connections
 ---@param scheduler sediment.scheduler
 ---@return sediment.mirror.engine.connections
 function Connections.new(settings, scheduler)
-  local self = { settings = settings, scheduler = scheduler, stores = {}, locks = {} }
-  self.is_readonly = settings.source.options.readonly
-  return setmetatable(self, Connections)
+  return setmetatable({
+    settings = settings, scheduler = scheduler, stores = {}, locks = {},
+    is_source_readonly = settings.source.options.readonly,
+  }, Connections)
 end
 
-local function open_cluster(self, side, role)
-  local given, client = side.options, {}
-  for name, value in pairs(SETTINGS) do client[name] = value end
+local function is_cluster(self, role) return address.is_cluster(self.settings[role].path) end
+
+-- ---- opening ----
+
+local function client_settings(self, role, given)
+  local client = {}
+  for name, value in pairs(CLIENT_DEFAULTS) do client[name] = value end
+  if self.extended_ms and not given.timeout_ms then
+    client["socket.timeout.ms"] = self.extended_ms
+    client["transaction.timeout.ms"] = self.extended_ms
+  end
   for name, value in pairs(given.options or {}) do client[name] = value end
-  if role == "target" and self.batch_size then client["batch.size"] = self.batch_size end
-  if role == "target" and not (client["compression.codec"] or client["compression.type"]) then
-    client["compression.codec"] = self.settings.codec
-  end
-  local slow_ms = not given.timeout_ms and self.slow_ms
-  for _, name in ipairs(slow_ms and { "socket.timeout.ms", "transaction.timeout.ms" } or {}) do
-    client[name] = (given.options or {})[name] or slow_ms
-  end
-  local options = { options = client, timeout_ms = given.timeout_ms or slow_ms or TIMEOUT_MS }
-  options.readonly = role == "source" or given.readonly
-  local store, message, code = (side.open or plain_open)(side.path, options)
-  if store and not given.timeout_ms then require("sediment.kafka.core").allow_transfers(store) end
-  return store, message, code
+  if role == "source" then return client end
+
+  if self.batch_size then client["batch.size"] = self.batch_size end
+  local has_codec = client["compression.codec"] or client["compression.type"]
+  if not has_codec then client["compression.codec"] = self.settings.codec end
+  return client
 end
 
+local function open_cluster(self, role)
+  local side = self.settings[role]
+  local given, open = side.options, side.open or plain_open
+  local store = must(open(side.path, {
+    options = client_settings(self, role, given),
+    timeout_ms = given.timeout_ms or self.extended_ms or TIMEOUT_MS,
+    readonly = role == "source" or given.readonly,
+  }))
+  if not given.timeout_ms then require("sediment.kafka.core").allow_transfers(store) end
+  return store
+end
+
+-- Returns what `open` does.
 local function open_directory(self, path, options)
   if self.scheduler == Scheduler.blocking then return plain_open(path, options) end
   tasks.open_ahead(self.scheduler, self, path, options)
@@ -72,100 +82,117 @@ local function open_directory(self, path, options)
   return handle and guard.target_of(handle).plain, message, code
 end
 
-local function open_local(self, side, role)
+local function open_local(self, role)
+  local side = self.settings[role]
   local options = check.copy_with(side.options, "create", role == "target" and side.options.create)
   local store, message, code = open_directory(self, side.path, options)
-  if code ~= "readonly" or role == "target" then return store, message, code end
-  self.is_readonly, options.readonly = true, true
-  return open_directory(self, side.path, options)
+  if code ~= "readonly" or role == "target" then return must(store, message, code) end
+  self.is_source_readonly, options.readonly = true, true
+  return must(open_directory(self, side.path, options))
 end
 
 ---@param role "source"|"target"
 ---@return any
 function Connections:store(role)
-  local side = self.settings[role]
-  local open = address.is_cluster(side.path) and open_cluster or open_local
-  self.stores[role] = self.stores[role] or side.store or must(open(self, side, role))
+  if not self.stores[role] then
+    local open = is_cluster(self, role) and open_cluster or open_local
+    self.stores[role] = self.settings[role].store or open(self, role)
+  end
   return self.stores[role]
 end
 
---- Whether the program has closed a store of its own that the settings uses.
+--- Whether the program has closed a store of its own that the mirror uses.
 ---@param settings sediment.mirror.settings
 ---@return boolean
 function Connections.is_orphaned(settings)
-  local source, target = settings.source.store, settings.target.store
-  return source and core.life(source).closed or target and core.life(target).closed or false
+  for _, role in ipairs(ROLES) do
+    local store = settings[role].store
+    if store and core.life(store).closed then return true end
+  end
+  return false
 end
 
 --- Returns the local store that has the mirror's status, and its role, if there is one.
 ---@return any, ("source"|"target")?
-function Connections:home()
-  for _, role in ipairs { "source", "target" } do
-    local store = not address.is_cluster(self.settings[role].path) and self:store(role)
-    if store and not (role == "source" and self.is_readonly) then return store, role end
+function Connections:status_store()
+  if not is_cluster(self, "source") then
+    local store = self:store "source"
+    if not self.is_source_readonly then return store, "source" end
   end
+  if not is_cluster(self, "target") then return self:store "target", "target" end
 end
 
-local function lock(self, slot, store, name)
-  local message, code
-  if not self.locks[slot] then
-    self.locks[slot], message, code = core.checkpoint_open(store, name)
-  end
-  return code ~= "busy" and must(self.locks[slot], message, code) ~= nil
+-- ---- locks ----
+
+local function try_lock(self, role, store, name)
+  if self.locks[role] then return true end
+  local lock, message, code = core.checkpoint_open(store, name)
+  if code == "busy" then return false end
+  self.locks[role] = must(lock, message, code)
+  return true
 end
 
-local function target_lock(settings)
+local function target_lock_name(settings)
   return "\0mirror to " .. Target.key_of(settings.target_topic, settings.source_id)
 end
 
 --- Returns false while another process of this machine runs the mirror.
 ---@return boolean
-function Connections:lead()
+function Connections:try_lock()
   local settings = self.settings
-  local store, role = self:home()
+  local store, role = self:status_store()
   if role == "source" then
-    return lock(self, role, store, "\0mirror of " .. settings.topic .. "/" .. settings.name)
+    return try_lock(self, role, store, "\0mirror of " .. settings.topic .. "/" .. settings.name)
   end
-  if role then return lock(self, role, store, target_lock(settings)) end
+  if role == "target" then return try_lock(self, role, store, target_lock_name(settings)) end
   if not settings.state_dir then return true end
-  self.stores.state = self.stores.state or must(plain_open(settings.state_dir, { background = false }))
-  return lock(self, "state", self.stores.state, target_lock(settings) .. " " .. settings.target.path)
+
+  self.stores.state = self.stores.state
+    or must(plain_open(settings.state_dir, { background = false }))
+  local name = target_lock_name(settings) .. " " .. settings.target.path
+  return try_lock(self, "state", self.stores.state, name)
 end
 
 --- Returns the target's store. A local one has a lock, where a cluster has a transactional id.
 ---@return any
-function Connections:target()
-  local settings, store = self.settings, self:store "target"
-  if address.is_cluster(settings.target.path) or lock(self, "target", store, target_lock(settings)) then
-    return store
+function Connections:locked_target()
+  local store = self:store "target"
+  if is_cluster(self, "target") then return store end
+  if not try_lock(self, "target", store, target_lock_name(self.settings)) then
+    errors.fail("busy", "another mirror with the same source id writes to topic '%s'",
+      self.settings.target_topic)
   end
-  errors.fail("busy", "another mirror with the same source id writes to topic '%s'",
-    settings.target_topic)
+  return store
 end
 
-local function close(self, role)
-  local store = self.stores[role]
-  self.stores[role] = nil
-  if store and store ~= (self.settings[role] or {}).store then pcall(store.close, store) end
-end
+-- ---- failures and closing ----
 
 --- A transfer that times out starts again from its first byte, so on a link that others use too it
---- needs more time. Call with false once one was fast again.
----@param needs_more boolean
-function Connections:allow_time(needs_more)
-  self.slow_ms = needs_more and math.min(2 * (self.slow_ms or TRANSFER_MS), LONGEST_MS) or nil
+--- needs more time.
+function Connections:extend_timeouts()
+  self.extended_ms = math.min(2 * (self.extended_ms or TRANSFER_MS), LONGEST_MS)
+end
+
+--- Call once a transfer was fast again.
+function Connections:reset_timeouts() self.extended_ms = nil end
+
+local function close(self, role)
+  local store, side = self.stores[role], self.settings[role]
+  self.stores[role] = nil
+  local belongs_to_program = side and store == side.store
+  if store and not belongs_to_program then pcall(store.close, store) end
 end
 
 --- Closes the clusters' clients. A new producer knows nothing of a failed transaction.
 function Connections:disconnect()
-  for _, role in ipairs { "source", "target" } do
-    if address.is_cluster(self.settings[role].path) then close(self, role) end
+  for _, role in ipairs(ROLES) do
+    if is_cluster(self, role) then close(self, role) end
   end
 end
 
 function Connections:close()
   self:disconnect()
-  for _, held in pairs(self.locks) do held:close() end
+  for _, lock in pairs(self.locks) do lock:close() end
   self.locks = {}
   for _, role in ipairs { "source", "target", "state" } do close(self, role) end
 end

@@ -18,80 +18,85 @@ local must = errors.must
 ---@field source_id string
 ---@field home string
 ---@field commits table
-local Reporter = {}
-Reporter.__index = Reporter
+local Status = {}
+Status.__index = Status
 
 ---@param store any
 ---@param role "source"|"target"
 ---@param settings sediment.mirror.settings
 ---@return sediment.mirror.engine.status
-function Reporter.new(store, role, settings)
-  local is_source = role == "source"
-  local group = is_source and settings.name or settings.name .. ".status"
-  local peer = is_source and mirror_status.peer(settings.target.path, settings.target_topic)
-    or mirror_status.peer(settings.source.path, settings.topic)
-  return setmetatable({
-    store = store, role = role, group = group, topic = is_source and settings.topic or settings.target_topic,
-    peer = peer, commits = offsets.of_group(store, group),
-    source_id = settings.source_id or "", home = mirror_status.home(settings[role].path),
-  }, Reporter)
+function Status.new(store, role, settings)
+  local self = setmetatable({
+    store = store, role = role, source_id = settings.source_id or "",
+    home = mirror_status.home(settings[role].path),
+  }, Status)
+  if role == "source" then
+    self.group, self.topic = settings.name, settings.topic
+    self.peer = mirror_status.peer(settings.target.path, settings.target_topic)
+  else
+    self.group, self.topic = settings.name .. ".status", settings.target_topic
+    self.peer = mirror_status.peer(settings.source.path, settings.topic)
+  end
+  self.commits = offsets.of_group(store, self.group)
+  return self
 end
 
---- Returns the last status, if any. Raises an error object if consumers use the group.
+--- Returns the last status, if any. Fails if consumers use the group.
 ---@return sediment.mirror_status?
-function Reporter:read()
+function Status:read()
   local topic = self.store:topic(self.topic)
   local commit = topic and must(self.commits:get(self.topic, 0, core.topic_id(topic)))
-  local status = commit and mirror_status.decode(commit.metadata)
-  if commit and not status then
+  if not commit then return nil end
+  local status = mirror_status.decode(commit.metadata)
+  if not status then
     errors.fail("exists", "group '%s' belongs to consumers; give the mirror another name",
       self.group)
   end
   return status
 end
 
-local function offset_of(self, topic, p, state)
-  local id = core.topic_id(topic)
+local function offset_to_commit(self, topic, p, progress)
   if self.role == "target" then return must(topic:latest(p)) end
-  if state and state.partitions[p] then return state.partitions[p].offset end
-  local commit = must(self.commits:get(self.topic, p, id))
+  local part = progress and progress.partitions[p]
+  if part then return part.offset end
+  local commit = must(self.commits:get(self.topic, p, core.topic_id(topic)))
   return commit and commit.offset or 0
 end
 
 -- The source's own log tells the lag even while the target is unreachable.
-local function measure(topic, list, status)
-  status.lag, status.oldest_ms = 0, nil
-  for _, commit in ipairs(list) do
+local function measure_lag(topic, commits, stats)
+  stats.lag, stats.oldest_ms = 0, nil
+  for _, commit in ipairs(commits) do
     local p = commit.partition
-    local from = math.max(commit.offset, must(topic:earliest(p)))
-    local lag = math.max(0, must(topic:latest(p)) - from)
-    local timestamp = lag > 0 and core.timestamp_at(topic, p, from)
-    status.lag, commit.offset = status.lag + lag, from
-    if timestamp then status.oldest_ms = math.min(timestamp, status.oldest_ms or timestamp) end
+    commit.offset = math.max(commit.offset, must(topic:earliest(p)))
+    local lag = math.max(0, must(topic:latest(p)) - commit.offset)
+    stats.lag = stats.lag + lag
+    local timestamp = lag > 0 and core.timestamp_at(topic, p, commit.offset)
+    if timestamp then stats.oldest_ms = math.min(timestamp, stats.oldest_ms or timestamp) end
   end
 end
 
---- Completes the status and writes it. Raises an error object.
----@param status table
----@param state? sediment.mirror.progress what the target is known to have
-function Reporter:write(status, state)
+--- Completes the stats, and writes them as the status.
+---@param stats table
+---@param progress? sediment.mirror.progress what the target is known to have
+function Status:write(stats, progress)
   local life = core.life(self.store)
   if life.scheduler and not self.commits:place() then self.commits:prepare(true) end
-  local topic, list = must(self.store:topic(self.topic)), {}
+  local topic, commits = must(self.store:topic(self.topic)), {}
   local id = core.topic_id(topic)
-  if state and state.id ~= hex(id) then state = nil end
+  if progress and progress.id ~= hex(id) then progress = nil end
   for p = 0, must(topic:partitions()) - 1 do
-    list[p + 1] = {
-      topic = self.topic, partition = p, topic_id = id, offset = offset_of(self, topic, p, state),
-      metadata = mirror_status.MARK, permanent = true,
+    commits[p + 1] = {
+      topic = self.topic, partition = p, topic_id = id, metadata = mirror_status.MARK,
+      offset = offset_to_commit(self, topic, p, progress), permanent = true,
     }
   end
-  if self.role == "source" then measure(topic, list, status) end
-  status.role, status.peer = self.role, self.peer
-  local saved = check.copy_with(status, "source_id", self.source_id)
-  saved.home = self.home
-  list[1].metadata = mirror_status.encode(saved)
-  must(self.commits:put(list))
+  if self.role == "source" then measure_lag(topic, commits, stats) end
+  stats.role, stats.peer = self.role, self.peer
+  local status = check.copy_with(stats, "source_id", self.source_id)
+  status.home = self.home
+  commits[1].metadata = mirror_status.encode(status)
+  must(self.commits:put(commits))
 end
 
-return Reporter
+return Status

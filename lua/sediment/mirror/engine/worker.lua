@@ -1,6 +1,8 @@
 -- Runs a mirror's engine on a worker thread, so that a cluster never blocks the event loop.
 local Engine = require "sediment.mirror.engine"
-local core = require "sediment.core"
+local errors = require "sediment.base.errors"
+
+local must = errors.must
 
 -- How long a mirror that is closed may take to end its transaction and write its status.
 local CLOSE_MS = 3000
@@ -27,24 +29,22 @@ end
 --- Returns an object with the engine's methods, which yield.
 ---@param settings sediment.mirror.settings
 ---@param scheduler sediment.scheduler
----@return any worker, string? message, string? code
+---@return sediment.mirror.engine.worker
 function Worker.start(settings, scheduler)
   local kafka = require "sediment.kafka.core"
-  local agent, message, code = kafka.agent(package.path, package.cpath, scheduler.poller:open())
-  local ticket
-  if agent then ticket, message, code = kafka.ask(agent, nil, "mirror", "start", settings) end
-  if not ticket then return nil, message, code end
-  return (setmetatable({ kafka = kafka, agent = agent, scheduler = scheduler }, Worker))
+  local agent = must(kafka.agent(package.path, package.cpath, scheduler.poller:open()))
+  must(kafka.ask(agent, nil, "mirror", "start", settings))
+  return setmetatable({ kafka = kafka, agent = agent, scheduler = scheduler }, Worker)
 end
 
 -- Returns nil if it has stopped waiting.
 local function ask(self, timeout_ms, ...)
   local kafka, scheduler = self.kafka, self.scheduler
-  local ticket, message, code = kafka.ask(self.agent, nil, "mirror", ...)
-  if not ticket then error(core.error(message, code), 0) end
+  local ticket = must(kafka.ask(self.agent, nil, "mirror", ...))
   scheduler:await(function(arm)
     arm()
-    return kafka.answered(ticket) or not timeout_ms and self.is_over()
+    if kafka.answered(ticket) then return true end
+    return not timeout_ms and self.is_over()
   end, timeout_ms)
   if not kafka.answered(ticket) then return nil end
   local ok, result = kafka.answer(ticket)

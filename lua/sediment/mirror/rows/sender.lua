@@ -1,60 +1,62 @@
--- The part of a session that is specific to a row mirror. record_sender.lua describes the methods.
+-- The part of a session that is specific to a row mirror. records/sender.lua describes the methods.
 local Rows = require "sediment.mirror.rows"
 local check = require "sediment.base.check"
-local comparison = require "sediment.mirror.rows.reconcile"
+local reconcile = require "sediment.mirror.rows.reconcile"
 
 ---@class sediment.mirror.rows.sender
 ---@field session sediment.mirror.session
 ---@field rows sediment.mirror.rows
----@field save fun(session: sediment.mirror.session): any commits the chunk and the progress
-local Sender = { compare = comparison.run }
+local Sender = {}
 Sender.__index = Sender
 
 ---@param session sediment.mirror.session
----@param save fun(session: sediment.mirror.session): any
 ---@return sediment.mirror.rows.sender
-function Sender.new(session, save)
+function Sender.new(session)
   session.rows = Rows.new(session)
-  return setmetatable({ session = session, rows = session.rows, save = save }, Sender)
+  return setmetatable({ session = session, rows = session.rows }, Sender)
 end
 
-function Sender:check() self.rows:check() end
-Sender.begin = Sender.check
+function Sender:begin() self.rows:check_target() end
 
---- It can stop within the piece, whose rest is then read again.
+function Sender:begin_pass() self.rows:check_target() end
+
+--- It can stop within the records that were read, whose rest is then read again.
 ---@param p integer
----@param bytes_left integer
+---@param max_bytes integer
 ---@return boolean?
-function Sender:add(p, bytes_left)
+function Sender:add(p, max_bytes)
   local session = self.session
-  local state, chunk, piece = session.progress, session.chunk, session.piece
-  local place, was_changed = state.partitions[p], session.is_changed
-  local before = check.copy_with(place, "offset", place.offset)
-  local bytes, is_over = session:read_piece(p, bytes_left)
-  if not bytes then state.lacks = "events" end
-  if not bytes or #piece == 0 then return is_over end
-  session:note_head(p)
-  local taken, obstacle = self.rows:add(p, piece, before.offset)
-  chunk.count, chunk.bytes = chunk.count + taken, chunk.bytes + (taken > 0 and bytes or 0)
-  state.records = state.records + taken
-  if not obstacle then return is_over end
-  before.gap, before.gap_end = place.gap, place.gap_end
-  session.source:unread(place, before, piece, taken + 1)
-  if obstacle == "truncate" then self.rows:truncate(self.save) end
-  local waits = obstacle == "wait"
-  chunk.is_full, session.is_held = obstacle == "commit", session.is_held or waits
-  session.is_changed = was_changed or #piece > 0 or not waits
-  return waits
+  local progress, chunk, records = session.progress, session.chunk, session.records
+  local part, was_changed = progress.partitions[p], session.is_changed
+  local before = check.copy_with(part, "offset", part.offset)
+  local bytes, is_at_end = session:read(p, max_bytes)
+  if not bytes then progress.lacks = "events" end
+  if not bytes or #records == 0 then return is_at_end end
+
+  session:note_first_record(p)
+  local taken, needed = self.rows:add(p, records, before.offset)
+  chunk.count, progress.records = chunk.count + taken, progress.records + taken
+  if taken > 0 then chunk.bytes = chunk.bytes + bytes end
+  if not needed then return is_at_end end
+
+  before.gap, before.gap_end = part.gap, part.gap_end
+  session.source:unread(part, before, records, taken + 1)
+  if needed == "wait" then
+    session.is_waiting, session.is_changed = true, was_changed or taken > 0
+    return true
+  end
+  if needed == "truncate" then self.rows:truncate() end
+  chunk.is_full, session.is_changed = needed == "commit", true
+  return false
 end
 
----@param is_discarded boolean
-function Sender:settle(is_discarded) self.rows.writer:settle(is_discarded) end
+---@param is_committed boolean
+function Sender:end_chunk(is_committed) self.rows.writer:end_chunk(is_committed) end
 
-function Sender:review()
-  if self.session.is_held then self.session.is_caught_up = false end
-end
+---@return boolean
+function Sender:reconcile() return reconcile.run(self.session) end
 
-function Sender:report() self.rows:report(self.save) end
+function Sender:end_pass() self.rows:report() end
 
 function Sender:close() self.rows:close() end
 

@@ -5,16 +5,18 @@ local Reader = require "sediment.changelog.reader"
 local check = require "sediment.base.check"
 local columns = require "sediment.changelog.columns"
 local core = require "sediment.core"
-local facts = require "sediment.mirror.rows.table_info"
 local keys = require "sediment.changelog.keys"
 local position = require "sediment.changelog.position"
+local table_info = require "sediment.mirror.rows.table_info"
 
 local PAUSE_MS, LONGEST_PAUSE_MS = 10000, 86400000
-local KNOWN_KEYS = 100000
+local MAX_KEYS = 100000
+local BEFORE_SESSION = -1 -- as the offset that has added a key
 local REREAD = "a snapshot has read rows again, but it is incremental or flattened and does not "
   .. "mark its end, so rows that were deleted while the connector was down may remain. To find "
   .. "them, take an initial or blocking snapshot; for flattened rows, take it into a new topic and "
   .. "mirror that to a new target"
+-- By the field of table_info.lua that asks for a scan.
 local WARNINGS = {
   altered = "the table's columns have changed, and some rows still have the old ones (%d, such as "
     .. "the key %s). To update them, let the connector take a new snapshot",
@@ -22,150 +24,174 @@ local WARNINGS = {
     .. "filter, the database has deleted them: delete the source's topic and take another snapshot",
 }
 
----@class sediment.mirror.row_audit
+---@class sediment.mirror.stale_rows
 ---@field session sediment.mirror.session
 ---@field writer sediment.mirror.row_writer
 ---@field due_ms number of the next scan
 ---@field pause_ms number after that; it doubles, since a scan reads the whole target
----@field begun table<integer, table> the progress in which each partition has had a row
+---@field begun_in table<integer, table> the progress in which each partition has had a row
 ---@field keys? table<string, integer> some of the target's, with the offset that has added each
 ---@field key_count integer
-local Audit = {}
-Audit.__index = Audit
+local StaleRows = {}
+StaleRows.__index = StaleRows
 
 ---@param session sediment.mirror.session
 ---@param writer sediment.mirror.row_writer
----@return sediment.mirror.row_audit
-function Audit.new(session, writer)
+---@return sediment.mirror.stale_rows
+function StaleRows.new(session, writer)
   return setmetatable({
-    session = session, writer = writer, due_ms = 0, pause_ms = PAUSE_MS, begun = {},
+    session = session, writer = writer, due_ms = 0, pause_ms = PAUSE_MS, begun_in = {},
     key_count = 0,
-  }, Audit)
+  }, StaleRows)
 end
 
-local function suspect(self, name)
-  facts.set(self.session.progress, name, "1")
+-- ---- what the events show ----
+
+local function request_scan(self, name)
+  table_info.set(self.session.progress, name, "1")
   self.due_ms, self.pause_ms = 0, PAUSE_MS
 end
 
+local function note_layout(self, layout, info)
+  if layout == info.layout then return end
+  if info.first and not info.altered then request_scan(self, "altered") end
+  table_info.set(self.session.progress, "first", info.first or layout)
+  table_info.set(self.session.progress, "layout", layout)
+end
+
 -- A table's first snapshot has nothing before it, and needs no scan.
-local function note_snapshot(self, event, known)
-  local state, at, p = self.session.progress, event.position, event.record.partition
-  local is_oldest = self.begun[p] ~= state and position.compare(at, known.oldest or at) <= 0
-  local is_end = Reader.ends_snapshot(event.change)
-    and not position.predates(at, known.snapshot or at)
-  self.begun[p] = state
-  if is_oldest then facts.set(state, "oldest", at) end
-  if is_end then facts.set(state, "snapshot", at) end
-  local snapshot = (is_oldest or is_end) and known.snapshot
-  if snapshot and position.predates(known.oldest, snapshot) then suspect(self, "unlisted") end
+local function note_snapshot(self, event, info)
+  local progress, at, p = self.session.progress, event.position, event.record.partition
+  local is_first_of_partition = self.begun_in[p] ~= progress
+  local is_oldest = is_first_of_partition and position.compare(at, info.oldest or at) <= 0
+  local ends_newest_snapshot = Reader.ends_snapshot(event.change)
+    and not position.predates(at, info.snapshot or at)
+  self.begun_in[p] = progress
+  if not (is_oldest or ends_newest_snapshot) then return end
+
+  if is_oldest then table_info.set(progress, "oldest", at) end
+  if ends_newest_snapshot then table_info.set(progress, "snapshot", at) end
+  if info.snapshot and position.predates(info.oldest, info.snapshot) then
+    request_scan(self, "unlisted")
+  end
 end
 
-local function remember(self, key, offset)
-  local is_known = self.keys[key] ~= nil
-  if is_known == (offset ~= nil) or offset and self.key_count == KNOWN_KEYS then return end
-  self.keys[key], self.key_count = offset, self.key_count + (offset and 1 or -1)
+local function add_key(self, key, offset)
+  if self.keys[key] or self.key_count == MAX_KEYS then return end
+  self.keys[key], self.key_count = offset, self.key_count + 1
 end
 
--- A snapshot reads every row, so a sample of the keys is enough, and keeps the memory bounded.
+local function load_key(self, key, has_row)
+  if has_row then return add_key(self, key, BEFORE_SESSION) end
+  if not self.keys[key] then return end
+  self.keys[key], self.key_count = nil, self.key_count - 1
+end
+
+-- A snapshot reads every row, so some of the keys are enough, and that keeps the memory bounded.
 local function is_in_target(self, event)
   if not self.keys then
     self.keys, self.key_count = {}, 0
-    self.writer:scan(function(key, row, _, is_ours)
-      remember(self, key, row and is_ours and -1 or nil)
-    end)
-    for key, version in pairs(self.writer.pending) do
-      remember(self, key, version.row and -1 or nil)
-    end
+    self.writer:scan(function(key, row, _, is_ours) load_key(self, key, row and is_ours) end)
+    for key, version in pairs(self.writer.pending) do load_key(self, key, version.row) end
   end
   -- The events of a rejected chunk are read twice.
-  return (self.keys[event.key] or event.record.offset) ~= event.record.offset
+  local added_at = self.keys[event.key]
+  return added_at ~= nil and added_at ~= event.record.offset
 end
 
 -- Partitions are read in any order, so the times decide which snapshot was the last.
-local function is_after_snapshot(known, ms)
-  local ended_ms = known.snapshot and position.record_ms(known.snapshot) or -math.huge
-  return ms ~= nil and tonumber(ms) > ended_ms
+local function is_after_snapshot(info, ms)
+  if not ms then return false end
+  local ended_ms = info.snapshot and position.record_ms(info.snapshot)
+  return not ended_ms or tonumber(ms) > ended_ms
 end
 
-local function has_reread(known) return is_after_snapshot(known, known.reread_ms) end
+local function has_reread(info) return is_after_snapshot(info, info.reread_ms) end
 
-local function note_reread(self, event, known)
-  if event.change.is_open_snapshot and (has_reread(known) or is_in_target(self, event)) then
-    local ms = math.max(event.record.timestamp, tonumber(known.reread_ms or 0) or 0)
-    facts.set(self.session.progress, "reread_ms", ("%.0f"):format(ms))
+local function note_reread(self, event, info)
+  if event.change.is_open_snapshot and (has_reread(info) or is_in_target(self, event)) then
+    table_info.raise_time(self.session.progress, "reread_ms", event.record.timestamp)
   end
-  if self.keys then remember(self, event.key, event.record.offset) end
+  if self.keys then add_key(self, event.key, event.record.offset) end
 end
 
 -- Events do not show the converter's setting, so a lasting warning might never end.
-local function note_defaults(session, change, layout)
-  local name = columns.defaulted(change)
-  if name == nil then return end
-  facts.set(session.progress, "defaults", name and layout or "kept")
-  if name then session.notify("warning: " .. columns.DEFAULTED:format(name)) end
+local function note_defaults(session, change, layout, info)
+  if info.defaults == "kept" or info.defaults == layout then return end
+  local column = columns.defaulted(change)
+  if column == nil then return end
+  table_info.set(session.progress, "defaults", column and layout or "kept")
+  if column then session.notify("warning: " .. columns.DEFAULTED:format(column)) end
 end
 
 --- Call for each row that is written. Returns its layout, unless that is the first row's.
 ---@param event sediment.mirror.event
 ---@return string?
-function Audit:note(event)
-  local state, change = self.session.progress, event.change
-  local known, layout = facts.of(state), columns.layout(change.row, change.plan)
-  if layout ~= known.layout then
-    if known.first and not known.altered then suspect(self, "altered") end
-    facts.set(state, "first", known.first or layout)
-    facts.set(state, "layout", layout)
-  end
-  note_snapshot(self, event, known)
-  note_reread(self, event, known)
-  if known.defaults ~= "kept" and known.defaults ~= layout then
-    note_defaults(self.session, change, layout)
-  end
-  return layout ~= known.first and layout or nil
+function StaleRows:note(event)
+  local change, info = event.change, table_info.of(self.session.progress)
+  local layout = columns.layout(change.row, change.plan)
+  note_layout(self, layout, info)
+  note_snapshot(self, event, info)
+  note_reread(self, event, info)
+  note_defaults(self.session, change, layout, info)
+  if layout == info.first then return nil end
+  return layout
 end
 
 --- Call for a row that has moved to a key that is in use.
 ---@param event sediment.mirror.event
-function Audit:note_collision(event)
-  local state = self.session.progress
-  local ms = math.max(event.record.timestamp, tonumber(facts.of(state).collided_ms or 0) or 0)
-  facts.set(state, "collided_ms", ("%.0f"):format(ms))
+function StaleRows:note_collision(event)
+  table_info.raise_time(self.session.progress, "collided_ms", event.record.timestamp)
 end
 
+-- ---- what the target shows ----
+
 -- Returns the keys for each warning, as sets.
-local function scan(self, known)
-  local layouts, older, newest, current = {}, {}, nil, nil
+local function scan(self, info)
+  local layouts, unlisted, newest, current_layout = {}, {}, nil, nil
   self.writer:scan(function(key, row, at, is_ours, layout)
-    at = row and is_ours and at or nil
-    older[key] = at and known.unlisted and position.predates(at, known.snapshot) or nil
-    layouts[key] = at and known.altered and (layout or known.first)
-    if at and known.altered and position.compare(at, newest or at) >= 0 then
-      newest, current = at, layouts[key]
-    end
+    layouts[key], unlisted[key] = nil, nil
+    if not (row and is_ours and at) then return end
+    if info.unlisted and position.predates(at, info.snapshot) then unlisted[key] = true end
+    if not info.altered then return end
+    layouts[key] = layout or info.first
+    if position.compare(at, newest or at) >= 0 then newest, current_layout = at, layouts[key] end
   end)
-  for key, layout in pairs(layouts) do layouts[key] = layout ~= current or nil end
-  return { altered = layouts, unlisted = older }
+  for key, layout in pairs(layouts) do
+    if layout == current_layout then layouts[key] = nil end
+  end
+  return { altered = layouts, unlisted = unlisted }
+end
+
+-- Returns nil for an empty set.
+local function warning_for(name, set)
+  local count, first = 0, nil
+  for key in pairs(set) do
+    count = count + 1
+    if not first or key < first then first = key end
+  end
+  return first and WARNINGS[name]:format(count, check.shown(first))
 end
 
 --- Call at the end of a pass. Returns whether the progress must be saved.
 ---@return boolean
-function Audit:report()
-  local session, known = self.session, facts.of(self.session.progress)
-  session.warn("reread", has_reread(known) and REREAD or nil)
-  session.warn("collided", is_after_snapshot(known, known.collided_ms) and keys.COLLIDED or nil)
-  local is_suspect = (known.altered or known.unlisted) and known.name ~= "*"
-  local is_busy = session.is_held or session.progress.reconcile
-  if is_suspect and (is_busy or core.monotonic_ms() < self.due_ms) then return false end
-  local found, is_resolved = is_suspect and scan(self, known), false
-  for name, warning in pairs(WARNINGS) do
-    local count, least = 0, nil
-    for key in pairs(found and found[name] or {}) do
-      count, least = count + 1, least and least < key and least or key
-    end
-    session.warn(name, least and warning:format(count, check.shown(least)))
-    if known[name] and not least then
-      facts.set(session.progress, name, nil)
+function StaleRows:report()
+  local session, info = self.session, table_info.of(self.session.progress)
+  session.warn("reread", has_reread(info) and REREAD or nil)
+  session.warn("collided", is_after_snapshot(info, info.collided_ms) and keys.COLLIDED or nil)
+
+  local found = { altered = {}, unlisted = {} }
+  if (info.altered or info.unlisted) and info.name ~= table_info.SEVERAL then
+    local is_target_current = not (session.is_waiting or session.progress.reconcile)
+    if not is_target_current or core.monotonic_ms() < self.due_ms then return false end
+    found = scan(self, info)
+  end
+  local is_resolved = false
+  for name, set in pairs(found) do
+    local warning = warning_for(name, set)
+    session.warn(name, warning)
+    if info[name] and not warning then
+      table_info.set(session.progress, name, nil)
       is_resolved = true
     end
   end
@@ -174,4 +200,4 @@ function Audit:report()
   return is_resolved
 end
 
-return Audit
+return StaleRows

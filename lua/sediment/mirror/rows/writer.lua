@@ -1,15 +1,15 @@
 -- Writes a row mirror's rows, and reads them back, also before they are committed.
-local Chunk = require "sediment.mirror.target.chunk"
 local errors = require "sediment.base.errors"
 local expired = require "sediment.metadata.expired"
 local last_header = require "sediment.metadata.last_header"
 local partitioner = require "sediment.topic.partitioner"
 local position = require "sediment.changelog.position"
 local record_size = require "sediment.topic.record_size"
+local source_header = require "sediment.metadata.source_header"
 
 local must = errors.must
 
-local RECENT_KEYS = 100000
+local MAX_RECENT_KEYS = 100000
 local LAYOUT_HEADER = "sediment.columns"
 
 ---@class sediment.mirror.version
@@ -20,12 +20,12 @@ local LAYOUT_HEADER = "sediment.columns"
 ---@field session sediment.mirror.session
 ---@field count integer of the target's partitions
 ---@field pending table<string, sediment.mirror.version> what the chunk has
----@field table? sediment.table of a local target, once a row has been needed
+---@field tbl? sediment.table of a local target, once a row has been needed
 ---@field rows? table<string, sediment.mirror.version> the same for a cluster
----@field recent? table<string, string> the position of each key that is dated `horizon` or later
----@field horizon number
+---@field recent? table<string, string> the position of each key that is dated `recent_ms` or later
+---@field recent_ms number
 ---@field added integer keys since `recent` was loaded
-local Writer = {}
+local Writer = { EMPTY_ROW = "{}" }
 Writer.__index = Writer
 
 ---@param session sediment.mirror.session
@@ -40,70 +40,84 @@ local function partition_of(self, key)
   return partitioner.partition(self.session.target.config.partitioner or "murmur2", key, self.count)
 end
 
+-- ---- writing ----
+
 --- Adds a row, or a deletion, to the session's chunk.
 ---@param key string
 ---@param row? string
 ---@param at string its position
 ---@param ms number
----@param layout? string see Audit:note
+---@param layout? string see StaleRows:note
 ---@param is_expiry? boolean the deletion is one
 function Writer:put(key, row, at, ms, layout, is_expiry)
-  local session = self.session
-  local target, headers = session.target, { { position.HEADER, at } }
-  headers[2] = target.source_id and { Chunk.SOURCE_HEADER, target.source_id }
-  headers[#headers + 1] = layout and { LAYOUT_HEADER, layout }
+  local target, headers = self.session.target, { { position.HEADER, at } }
+  if target.source_id then headers[2] = { source_header.NAME, target.source_id } end
+  if layout then headers[#headers + 1] = { LAYOUT_HEADER, layout } end
   if is_expiry then table.insert(headers, 1, { expired.NAME }) end
   local record = { key = key, value = row, timestamp = math.max(1, ms), headers = headers }
-  session.chunk:add(target.name, partition_of(self, key), record)
+  self.session.chunk:add(target.name, partition_of(self, key), record)
   self.pending[key] = { row = row or false, position = at }
 end
 
---- Call when the chunk has been committed, or with `is_dropped` when it has been cleared instead.
----@param is_dropped? boolean
-function Writer:settle(is_dropped)
-  local rows, recent = self.rows, self.recent
-  for key, version in pairs(not is_dropped and (rows or recent) and self.pending or {}) do
-    if rows then rows[key] = version.row and version or nil end
-    if recent then recent[key], self.added = version.position, self.added + 1 end
-  end
+--- Call when the chunk is cleared.
+---@param is_committed boolean
+function Writer:end_chunk(is_committed)
+  local pending, rows, recent = self.pending, self.rows, self.recent
   self.pending = {}
-  if self.added > RECENT_KEYS then self.recent, self.added = nil, 0 end
+  if not is_committed then return end
+  if rows then
+    for key, version in pairs(pending) do rows[key] = version.row and version or nil end
+  end
+  if not recent then return end
+  for key, version in pairs(pending) do
+    recent[key] = version.position
+    self.added = self.added + 1
+  end
+  if self.added > MAX_RECENT_KEYS then self.recent, self.added = nil, 0 end
+end
+
+-- ---- reading ----
+
+local function scan_partition(self, p, visit, from)
+  local session, target = self.session, self.session.target
+  target:scan(p, function(_, key, value, _, headers)
+    session.pace(record_size(key, value, headers))
+    if not key then return end
+    local at, layout = last_header(headers, position.HEADER), last_header(headers, LAYOUT_HEADER)
+    visit(key, value or false, at, target:is_ours(headers), layout)
+  end, session.sleep, from)
 end
 
 --- Calls `visit(key, row or false, position, is_ours, layout)` for the target's committed records.
 ---@param visit fun(key: string, row: string|false, at: string?, is_ours: boolean, layout: string?)
----@param only? string a key whose partition is enough
----@param from_ms? number skips records before the first one of that time
-function Writer:scan(visit, only, from_ms)
-  local session = self.session
-  local target, its = session.target, only and partition_of(self, only)
-  for p = its or 0, its or self.count - 1 do
-    local from = from_ms and must(target.log.topic:offset_for_time(math.max(0, from_ms), p))
-    if from or not from_ms then
-      target:scan(p, function(_, key, value, _, headers)
-        session.pace(record_size(key, value, headers))
-        local at = last_header(headers, position.HEADER)
-        local layout = last_header(headers, LAYOUT_HEADER)
-        if key then visit(key, value or false, at, target:is_ours(headers), layout) end
-      end, session.sleep, from)
-    end
-  end
+function Writer:scan(visit)
+  for p = 0, self.count - 1 do scan_partition(self, p, visit) end
 end
 
-local function from_table(self, key)
+local function get_from_table(self, key)
   local target = self.session.target
-  self.table = self.table or must(target.store:table(target.name, { shared = true }))
-  must(self.table:update())
-  local record = self.table:record(key)
-  local version = record and { row = record.value }
-  if version then
-    local offset = record.offset
-    for _, _, _, _, headers in target.log:records(record.partition, offset, offset + 1) do
-      version.position = last_header(headers, position.HEADER)
-      if not target:is_ours(headers) then version.row = "{}" end
-    end
+  self.tbl = self.tbl or must(target.store:table(target.name, { shared = true }))
+  must(self.tbl:update())
+  local record = self.tbl:record(key)
+  if not record then return nil end
+  local version, offset = { row = record.value }, record.offset
+  for _, _, _, _, headers in target.log:records(record.partition, offset, offset + 1) do
+    version.position = last_header(headers, position.HEADER)
+    if not target:is_ours(headers) then version.row = Writer.EMPTY_ROW end
   end
   return version
+end
+
+local function load_rows(self)
+  local rows = {}
+  self:scan(function(key, row, at, is_ours)
+    if row then
+      rows[key] = { row = is_ours and row or Writer.EMPTY_ROW, position = at }
+    else
+      rows[key] = nil
+    end
+  end)
+  return rows
 end
 
 --- Returns a key's present row, or nil. That of another source has no columns.
@@ -112,14 +126,8 @@ end
 function Writer:get(key)
   local version = self.pending[key]
   if version then return version.row and version or nil end
-  if not self.session.target.is_cluster then return from_table(self, key) end
-  if not self.rows then
-    local rows = {}
-    self:scan(function(its_key, row, at, is_ours)
-      rows[its_key] = row and { row = is_ours and row or "{}", position = at } or nil
-    end)
-    self.rows = rows
-  end
+  if not self.session.target.is_cluster then return get_from_table(self, key) end
+  self.rows = self.rows or load_rows(self)
   return self.rows[key]
 end
 
@@ -128,10 +136,21 @@ end
 ---@return sediment.mirror.version[]
 function Writer:history(key)
   local versions = {}
-  self:scan(function(its_key, row, at, is_ours)
-    if its_key == key and is_ours then versions[#versions + 1] = { row = row, position = at } end
-  end, key)
+  scan_partition(self, partition_of(self, key), function(its_key, row, at, is_ours)
+    if its_key == key and is_ours then table.insert(versions, { row = row, position = at }) end
+  end)
   return versions
+end
+
+local function load_recent(self, since_ms)
+  local topic, recent, count = self.session.target.log.topic, {}, 0
+  local function visit(key, _, at) recent[key], count = at, count + 1 end
+  for p = 0, self.count - 1 do
+    local from = must(topic:offset_for_time(math.max(0, since_ms), p))
+    if from then scan_partition(self, p, visit, from) end
+  end
+  -- It is dropped only once it has grown by more than it took to load.
+  self.recent, self.recent_ms, self.added = recent, since_ms, -count
 end
 
 --- Returns the position of a key's latest record, if that may be newer than an event of this time.
@@ -141,17 +160,15 @@ end
 ---@return string?
 function Writer:recent_position(key, ms)
   if self.pending[key] then return self.pending[key].position end
-  if not self.recent or ms - position.SLACK_MS < self.horizon then
-    local recent, horizon, count = {}, ms - 2 * position.SLACK_MS, 0
-    self:scan(function(its_key, _, at) recent[its_key], count = at, count + 1 end, nil, horizon)
-    self.recent, self.horizon, self.added = recent, horizon, -count
+  if not self.recent or ms - position.SLACK_MS < self.recent_ms then
+    load_recent(self, ms - 2 * position.SLACK_MS)
   end
   return self.recent[key]
 end
 
 function Writer:close()
-  if self.table then self.table:close() end
-  self.table = nil
+  if self.tbl then self.tbl:close() end
+  self.tbl = nil
 end
 
 return Writer

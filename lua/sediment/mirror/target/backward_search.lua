@@ -1,4 +1,5 @@
--- Searches __sediment_mirrors, which all mirrors of a target write to, and reads no part twice.
+-- Finds the last value of a key in the progress topic, which all mirrors of a target write to. It
+-- reads backward from the end, and no part twice.
 local errors = require "sediment.base.errors"
 
 local must = errors.must
@@ -11,22 +12,22 @@ local HIDDEN = "an open transaction hides the progress in the target"
 ---@field topic any
 ---@field is_cluster boolean
 ---@field prefix string of the keys that are remembered
----@field values table<string, string|false> the last of each key from `unread` on
----@field unread integer where the part that has not been read ends
+---@field values table<string, string|false> the last of each key from `unread_end` on
+---@field unread_end integer where the part that has not been read ends
 ---@field window integer the length of the next read
-local History = {}
-History.__index = History
+local BackwardSearch = {}
+BackwardSearch.__index = BackwardSearch
 
 ---@param topic any
 ---@param is_cluster boolean
 ---@param prefix string
----@param to integer where the search begins, going backwards
+---@param to integer where the search begins
 ---@return sediment.mirror.target.backward_search
-function History.new(topic, is_cluster, prefix, to)
+function BackwardSearch.new(topic, is_cluster, prefix, to)
   return setmetatable({
-    topic = topic, is_cluster = is_cluster, prefix = prefix, values = {}, unread = to,
+    topic = topic, is_cluster = is_cluster, prefix = prefix, values = {}, unread_end = to,
     window = FIRST_WINDOW,
-  }, History)
+  }, BackwardSearch)
 end
 
 --- Calls `visit(key, value)` for the committed records of a cluster's topic. Returns the offset
@@ -36,21 +37,21 @@ end
 ---@param to integer
 ---@param visit fun(key: string?, value: string?)
 ---@return integer
-function History.scan(topic, from, to, visit)
+function BackwardSearch.scan_cluster(topic, from, to, visit)
   local reader = must(require("sediment.kafka.core").reader(topic, 0, from, to))
   local offset, key, value = reader:next()
   while offset do
     visit(key, value)
     offset, key, value = reader:next()
   end
-  local position = reader:position()
+  local reached = reader:position()
   reader:close()
-  if key then errors.fail(value, key) end
-  return position
+  if key then errors.fail(value, key) end -- Without an offset, they are a message and a code.
+  return reached
 end
 
 local function read_window(self, from)
-  local found, prefix, to = {}, self.prefix, self.unread
+  local found, prefix, to = {}, self.prefix, self.unread_end
   local function visit(key, value)
     if key and key:sub(1, #prefix) == prefix then found[key] = value or false end
   end
@@ -58,26 +59,35 @@ local function read_window(self, from)
     for _, key, value in self.topic:records { partition = 0, from = from, to = to } do
       visit(key, value)
     end
-  elseif History.scan(self.topic, from, to, visit) < to then
+  elseif BackwardSearch.scan_cluster(self.topic, from, to, visit) < to then
     errors.fail("busy", HIDDEN)
   end
   for key, value in pairs(found) do
     if self.values[key] == nil then self.values[key] = value end
   end
-  self.unread, self.window = from, self.window * GROWTH
+  self.unread_end, self.window = from, self.window * GROWTH
+end
+
+-- A reader fetches ahead, into the part that was read before. That must stay a small fraction, so
+-- the last window takes all that is left.
+local function window_start(self, log_start)
+  local longest = self.window
+  if self.window > FIRST_WINDOW then longest = GROWTH * self.window end
+  if self.unread_end - log_start <= longest then return log_start end
+  return self.unread_end - self.window
 end
 
 --- Returns the last value of a key that has the prefix.
 ---@param key string
 ---@return string?
-function History:get(key)
-  local start = self.values[key] == nil and must(self.topic:earliest(0))
-  while self.values[key] == nil and self.unread > start do
-    -- A reader fetches ahead, into the part that was read before. That must stay a small share.
-    local most = self.window > FIRST_WINDOW and GROWTH * self.window or self.window
-    read_window(self, self.unread - start <= most and start or self.unread - self.window)
+function BackwardSearch:get(key)
+  if self.values[key] == nil then
+    local log_start = must(self.topic:earliest(0))
+    while self.values[key] == nil and self.unread_end > log_start do
+      read_window(self, window_start(self, log_start))
+    end
   end
   return self.values[key] or nil
 end
 
-return History
+return BackwardSearch

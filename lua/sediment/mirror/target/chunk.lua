@@ -11,10 +11,10 @@ local must = errors.must
 ---@field count integer of the source's records
 ---@field bytes integer their size, with that of skipped ones
 ---@field condition? fun(tx: sediment.transaction) raises if a local target must not take the chunk
----@field keys? table<string, true> of its first `indexed` records
 ---@field is_full? boolean it must be committed before more is read
+---@field keys? table<string, true> of its first `indexed` records
 ---@field indexed? integer
-local Chunk = { SOURCE_HEADER = source_header.NAME, source_of = source_header.id }
+local Chunk = {}
 Chunk.__index = Chunk
 
 ---@return sediment.mirror.target.chunk
@@ -22,12 +22,16 @@ function Chunk.new()
   return setmetatable({ buffer = core.buffer(), spans = {}, count = 0, bytes = 0 }, Chunk)
 end
 
---- With `releases`, the memory is returned too.
----@param releases? boolean
-function Chunk:clear(releases)
-  if releases then self.buffer:free() else self.buffer:clear() end
+function Chunk:clear()
+  self.buffer:clear()
   self.spans, self.count, self.bytes = {}, 0, 0
   self.condition, self.keys, self.indexed, self.is_full = nil, nil, nil, nil
+end
+
+--- Clears it, and returns its memory.
+function Chunk:free()
+  self:clear()
+  self.buffer:free()
 end
 
 ---@param key string
@@ -77,9 +81,9 @@ end
 ---@param bytes integer
 function Chunk:extend(target, p, records, bytes)
   local zero = target.is_cluster and 1 or 0 -- librdkafka cannot send a timestamp of 0.
-  must(self.buffer:extend(records, Chunk.SOURCE_HEADER, target.source_id, zero))
-  self.count, self.bytes = self.count + #records, self.bytes + bytes
-  self.bytes = self.bytes + #records * #(target.source_id or "")
+  must(self.buffer:extend(records, source_header.NAME, target.source_id, zero))
+  self.count = self.count + #records
+  self.bytes = self.bytes + bytes + #records * #(target.source_id or "")
   end_span(self, target.name, p)
 end
 

@@ -1,12 +1,13 @@
--- What a mirror does with a record that it cannot deliver.
-local Chunk = require "sediment.mirror.target.chunk"
-local compose_letter = require("sediment.metadata.dead_letter").compose
+-- Sends a record that a mirror cannot deliver to its dead-letter topic.
+local dead_letter = require "sediment.metadata.dead_letter"
+local source_header = require "sediment.metadata.source_header"
 
-local letters = {}
+local dead_letters = {}
 
+--- Returns TOPIC-PARTITION@OFFSET.
 ---@param record table
 ---@return string
-function letters.place(record)
+function dead_letters.origin(record)
   return ("%s-%d@%.0f"):format(record.topic, record.partition, record.offset)
 end
 
@@ -14,17 +15,20 @@ end
 ---@param session sediment.mirror.session
 ---@param record table
 ---@param message string
-function letters.add(session, record, message)
-  local settings, state = session.settings, session.progress
-  local letter = compose_letter(record, message) --[[@as table]]
+function dead_letters.add(session, record, message)
+  local target, progress = session.target, session.progress
+  local letter = dead_letter.compose(record, message) --[[@as table]]
   for _, header in ipairs(letter.headers) do header[1] = header[1]:gsub("%z", "\\0") end
-  if settings.source_id then table.insert(letter.headers, { Chunk.SOURCE_HEADER, settings.source_id }) end
-  letter.timestamp = session.target:now()
-  session.chunk:add(settings.dead_letter, 0, letter)
-  if session.rows then session.rows:note_letter(record) end
-  state.records, state.rejected = state.records - 1, state.rejected + 1
-  local notice = ("%s went to the dead letters: %s"):format(letters.place(record), message)
+  if target.source_id then
+    table.insert(letter.headers, { source_header.NAME, target.source_id })
+  end
+  letter.timestamp = target:now()
+  session.chunk:add(session.settings.dead_letter, 0, letter)
+  if session.rows then session.rows:note_dead_letter(record) end
+  progress.records = progress.records - 1
+  progress.rejected = progress.rejected + 1
+  local notice = ("%s went to the dead letters: %s"):format(dead_letters.origin(record), message)
   table.insert(session.notices, notice)
 end
 
-return letters
+return dead_letters

@@ -1,12 +1,12 @@
 -- Writes a mirror's records and its progress to the target, in one transaction.
-local Chunk = require "sediment.mirror.target.chunk"
-local Ledger = require "sediment.mirror.target.progress_topic"
+local ProgressTopic = require "sediment.mirror.target.progress_topic"
 local cluster_configs = require "sediment.topic.cluster_configs"
 local core = require "sediment.core"
-local ends = require "sediment.copy.endpoint"
+local endpoint = require "sediment.copy.endpoint"
 local errors = require "sediment.base.errors"
 local record_size = require "sediment.topic.record_size"
 local remote = require "sediment.local.remote"
+local source_header = require "sediment.metadata.source_header"
 local tasks = require "sediment.scheduler.tasks"
 local transaction = require "sediment.transaction"
 
@@ -14,14 +14,13 @@ local must = errors.must
 
 local MIB = 1024 * 1024
 local DOUBT_MS = 3000
+local SCAN_ATTEMPTS, SCAN_PAUSE_MS = 100, 50
 local HIDDEN = "an open transaction hides records of topic '%s' in the target"
-local OLD = "records are older than the target's retention.ms; it will delete them soon, unless "
-  .. "you raise that"
 local GROWN = "added partitions to the shared topic '%s', which had %d and now has the source's "
   .. "%d; its other producers may place keys in other partitions than before"
 
 ---@class sediment.mirror.target
----@field log table its end; see ends.lua
+---@field log table see copy/endpoint.lua
 ---@field store any
 ---@field name string
 ---@field source_id? string
@@ -34,7 +33,7 @@ local GROWN = "added partitions to the shared topic '%s', which had %d and now h
 ---@field config table
 ---@field notify fun(message: string)
 ---@field copied table<integer, number> where a copy of the source ends in each partition
----@field ledger sediment.mirror.target.progress_topic
+---@field progress_topic sediment.mirror.target.progress_topic
 ---@field warn fun(name: string, message: string?)
 local Target = {}
 Target.__index = Target
@@ -74,48 +73,57 @@ local function row_config(given)
   return config
 end
 
+local function create_topic(store, source, settings, notify)
+  local name, path = settings.target_topic, settings.target.path
+  if settings.changelog then
+    return must(endpoint.define_topic(store, path, name, row_config(settings.config)))
+  end
+  return endpoint.make_topic(store, name, source.log, path, {
+    mirrored = source.config, is_shared = settings.source_id ~= nil, configs = settings.config,
+    tell = function(config)
+      notify(("the target does not accept the source's %s"):format(config))
+    end,
+    tell_limits = function(why)
+      notify("the target has the source's limits, so it may reject records: " .. why)
+    end,
+  })
+end
+
 --- Creates the topics that are missing.
 ---@param store any
 ---@param source sediment.mirror.source
 ---@param settings sediment.mirror.settings
----@param reports { notify: fun(message: string), warn: fun(name: string, message: string?) }
+---@param context sediment.mirror.context
 ---@return sediment.mirror.target
-function Target.open(store, source, settings, reports)
-  local name, path = settings.target_topic, settings.target.path
+function Target.open(store, source, settings, context)
+  local name = settings.target_topic
   local topic, message, code = store:topic(name)
-  if code == "unknown_topic" and settings.changelog then
-    topic, message, code = ends.define_topic(store, path, name, row_config(settings.config))
-  elseif code == "unknown_topic" then
-    local function tell(config)
-      reports.notify(("the target does not accept the source's %s"):format(config))
-    end
-    local wants = {
-      tell = tell, mirrored = source.config, is_shared = settings.source_id ~= nil, configs = settings.config,
-    }
-    function wants.tell_limits(why)
-      reports.notify("the target has the source's limits, so it may reject records: " .. why)
-    end
-    topic = ends.make_topic(store, name, source.log, path, wants)
-  end
-  local log = ends.stored(store, must(topic, message, code), name, path)
+  if code == "unknown_topic" then topic = create_topic(store, source, settings, context.notify) end
+  local log = endpoint.stored(store, must(topic, message, code), name, settings.target.path)
   local self = setmetatable({
-    log = log, store = store, name = name, source_id = settings.source_id, topics = { [name] = topic },
-    key = Target.key_of(name, settings.source_id), is_cluster = log.is_cluster,
-    config = must(log.topic:config()), notify = reports.notify, warn = reports.warn, copied = {},
-    topic_id = log:id(), opened_count = log:count(),
+    log = log, store = store, name = name, is_cluster = log.is_cluster, topics = { [name] = topic },
+    source_id = settings.source_id, key = Target.key_of(name, settings.source_id), copied = {},
+    topic_id = log:id(), opened_count = log:count(), notify = context.notify, warn = context.warn,
   }, Target)
-  if not log.is_cluster then self.local_id = self.topic_id end
-  ends.check_replicas(topic, name, self.is_cluster and settings.config.replication or nil)
-  self.progress_topic = Ledger.open(self)
+  self:read_config()
+  if log.is_cluster then
+    endpoint.check_replicas(topic, name, settings.config.replication)
+  else
+    self.local_id = self.topic_id
+  end
+  self.progress_topic = ProgressTopic.open(self)
   if settings.dead_letter then
-    local room = math.min(math.max(source.config["max.message.bytes"], MIB) + MIB, 1024 * MIB)
-    self:open_or_create(settings.dead_letter, { cleanup_policy = "delete", max_message_bytes = room })
+    local bytes = math.min(math.max(source.config["max.message.bytes"], MIB) + MIB, 1024 * MIB)
+    local config = { cleanup_policy = "delete", max_message_bytes = bytes }
+    self:open_or_create(settings.dead_letter, config)
   end
   return self
 end
 
 ---@return string
 function Target:transactional_id() return "sediment-mirror." .. self.key end
+
+function Target:read_config() self.config = must(self.log.topic:config()) end
 
 ---@return integer
 function Target:now() return self.is_cluster and core.wall_ms() or core.now(self.store) end
@@ -127,7 +135,7 @@ function Target:now() return self.is_cluster and core.wall_ms() or core.now(self
 ---@return boolean
 function Target:is_ours(headers, p, offset)
   if offset and offset < (self.copied[p] or 0) then return true end
-  return not self.source_id or Chunk.source_of(headers) == self.source_id
+  return not self.source_id or source_header.id(headers) == self.source_id
 end
 
 --- Whether the topic's configs would reject a record.
@@ -151,13 +159,12 @@ function Target:grow(count)
   if scheduler then
     must(tasks.change_topics(scheduler, core.begin_partitions, self.log.topic, count))
   end
-  local done, message, code = true, nil, nil ---@type any, string?, string?
   if not scheduler or self.log:count() < count then
-    done, message, code = self.log.topic:alter { partitions = count }
+    local done, message, code = self.log.topic:alter { partitions = count }
+    if not done and self.log:count() >= count then return end -- Another source has added them.
+    must(done, message, code)
   end
-  -- Another source may have added even more.
-  if not done and self.log:count() < count then errors.fail(code, message) end
-  if done and self.source_id then self.notify(GROWN:format(self.name, before, count)) end
+  if self.source_id then self.notify(GROWN:format(self.name, before, count)) end
 end
 
 --- Whether no partition has a record.
@@ -197,60 +204,40 @@ function Target:may_have_purged(p) return self.is_cluster or self.log:purge_floo
 ---@return number
 function Target:tombstone_horizon() return self:now() - self.config["delete.retention.ms"] end
 
---- Warns once about records that the topic will delete as soon as they arrive.
----@param records any a record buffer
-function Target:mind_retention(records)
-  local config = self.config
-  if self.has_warned or config["retention.ms"] < 0
-    or not config["cleanup.policy"]:find "delete" then
-    return
-  end
-  local _, oldest_ms = records:measure(1, #records)
-  if oldest_ms < 0 or config["message.timestamp.type"] == "LogAppendTime" then return end
-  self.has_warned = oldest_ms < self:now() - config["retention.ms"] and config["retention.ms"]
-  if self.has_warned then self.warn("old", OLD) end
-end
-
---- Ends that warning once the retention has been changed.
-function Target:review_retention()
-  if not self.has_warned or self.has_warned == self.config["retention.ms"] then return end
-  self.has_warned = nil
-  self.warn("old", nil)
-end
-
 -- ---- writing ----
 
-local function commit_locally(self, chunk, may_lose, compresses)
-  local spans = chunk.spans
+local function commit_locally(self, chunk, skips_sync, compresses)
   local done, message, code, outcome = self.store:transaction(function(tx)
     if chunk.condition then chunk.condition(tx) end
-    for i = 1, #spans, 4 do
-      local first = (spans[i - 2] or 0) + 1
-      transaction.append_span(tx, self.topics[spans[i]], spans[i + 1], chunk.buffer, first,
-        spans[i + 2], compresses and spans[i] == self.name)
+    for name, p, first, last in chunk:each_span() do
+      transaction.append_span(tx, self.topics[name], p, chunk.buffer, first, last,
+        compresses and name == self.name)
     end
-  end, { sync = not may_lose })
-  if code ~= "too_large" or not compresses or chunk.count > 1 then
-    return done, message, code, outcome
+  end, { sync = not skips_sync })
+  if code == "too_large" and compresses and chunk.count <= 1 then
+    return commit_locally(self, chunk, skips_sync, false) -- A codec can make a record larger.
   end
-  return commit_locally(self, chunk, may_lose, false) -- A codec can make a record larger.
+  return done, message, code, outcome
 end
 
---- Returns true, or nil, message, code and whether it may have committed.
+--- Returns true, or for a cluster a list of topic, partition and last offset of what it has
+--- written. Otherwise it returns nil, message, code and whether it may have committed.
 ---@param chunk sediment.mirror.target.chunk
 ---@param waits? boolean until readers can see it
----@param may_lose? boolean a power failure may undo it
+---@param skips_sync? boolean a power failure may undo it
 ---@return any, string?, string?, any
-function Target:commit(chunk, waits, may_lose)
+function Target:commit(chunk, waits, skips_sync)
   if not self.is_cluster then
-    return commit_locally(self, chunk, may_lose, chunk.buffer:codec() ~= nil)
+    return commit_locally(self, chunk, skips_sync, chunk.buffer:codec() ~= nil)
   end
   local id = self:transactional_id()
   local written, message, code, is_unknown =
     kafka().transact_spans(self.store, id, chunk.buffer, chunk.spans, waits)
-  self.progress_topic:note_commit(written)
+  if written then self.progress_topic:note_commit(written) end
   return written, message, code, is_unknown
 end
+
+-- ---- reading ----
 
 --- The same as `scan`, but with open and aborted transactions, and only until `f` returns true.
 --- A log that has lost a commit marker hides its later records until its producer commits again.
@@ -282,7 +269,7 @@ end
 function Target:scan(p, f, pause, from)
   local to = self.log:latest(p)
   from = from or self.log:earliest(p)
-  for _ = 1, 100 do
+  for _ = 1, SCAN_ATTEMPTS do
     local open = self.is_cluster and kafka().reader or remote.reader
     local reader = must(open(self.log.topic, p, from))
     local offset, key, value, timestamp, headers = reader:next()
@@ -292,9 +279,9 @@ function Target:scan(p, f, pause, from)
     end
     from = reader:position()
     reader:close()
-    if key then errors.fail(value, key) end
+    if key then errors.fail(value, key) end -- Without an offset, they are a message and a code.
     if from >= to then return end
-    pause(50)
+    pause(SCAN_PAUSE_MS)
   end
   errors.fail("busy", HIDDEN, self.name)
 end

@@ -2,13 +2,15 @@
 --
 -- On a cluster, a mirror first commits a claim under its transactional id. That fences its
 -- predecessor and ends that one's transaction, so the progress before the claim is final.
+local BackwardSearch = require "sediment.mirror.target.backward_search"
 local Chunk = require "sediment.mirror.target.chunk"
-local History = require "sediment.mirror.target.backward_search"
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
 
 local must = errors.must
 
+local NAME = "__sediment_mirrors"
+local TAIL_RECORDS = 1000
 local MIB = 1024 * 1024
 local SEGMENT_BYTES = 4 * MIB -- of a local topic, and of those that release 0.3.0 has created
 -- Each commit leaves a marker, which Kafka keeps for delete.retention.ms after its record. No
@@ -25,12 +27,11 @@ local UNDECIDED = "another mirror with the same source id may be taking over top
 ---@field topic any
 ---@field claimed? integer the offset of the claim
 ---@field written? integer the offset of the last record that this session has committed
----@field history? sediment.mirror.target.backward_search before the claim
+---@field search? sediment.mirror.target.backward_search before the claim
 ---@field written_ms? number
-local Ledger = {}
-Ledger.__index = Ledger
-
-local NAME = "__sediment_mirrors"
+---@field tail_from? integer the offset that `has_other_sources` has reached
+local ProgressTopic = { NAME = NAME }
+ProgressTopic.__index = ProgressTopic
 
 local function kafka() return require "sediment.kafka.core" end
 
@@ -39,8 +40,10 @@ local function keep_small(topic, described)
   local changes = {}
   for name, value in pairs(SMALL) do
     local config = described[name]
-    local is_ours = config and (config.source ~= "topic" or config.value == SEGMENT_BYTES)
-    if is_ours and config.value > value then changes[name] = value end
+    if config and config.value > value then
+      local is_operators = config.source == "topic" and config.value ~= SEGMENT_BYTES
+      if not is_operators then changes[name] = value end
+    end
   end
   if next(changes) then pcall(topic.alter, topic, changes) end
 end
@@ -48,63 +51,66 @@ end
 --- Creates the topic if it is missing.
 ---@param target sediment.mirror.target
 ---@return sediment.mirror.target.progress_topic
-function Ledger.open(target)
+function ProgressTopic.open(target)
   local config = { cleanup_policy = "compact", partitions = 1, ["segment.bytes"] = SEGMENT_BYTES }
-  for name, value in pairs(target.is_cluster and SMALL or {}) do config[name] = value end
+  if target.is_cluster then
+    for name, value in pairs(SMALL) do config[name] = value end
+  end
   local topic = target:open_or_create(NAME, config)
   local described = must(topic:describe())
   if described["cleanup.policy"].value ~= "compact" then
     errors.fail("policy", "topic '%s' of the target needs cleanup.policy=compact", NAME)
   end
   if target.is_cluster then keep_small(topic, described) end
-  return setmetatable({ target = target, topic = topic }, Ledger)
+  return setmetatable({ target = target, topic = topic }, ProgressTopic)
 end
 
 --- Adds a record of the mirror to a chunk.
 ---@param chunk sediment.mirror.target.chunk
 ---@param suffix string of its key
 ---@param value string
-function Ledger:put(chunk, suffix, value)
+function ProgressTopic:put(chunk, suffix, value)
   local target = self.target
   chunk:add(NAME, 0, { key = target.key .. suffix, value = value, timestamp = target:now() })
 end
 
---- Call with the first result of each commit to a cluster.
----@param written? any[]
-function Ledger:note_commit(written)
-  for i = 1, written and #written or 0, 3 do
-    if written and written[i] == NAME then
+--- Call with the result of each commit to a cluster.
+---@param written any[]
+function ProgressTopic:note_commit(written)
+  for i = 1, #written, 3 do
+    if written[i] == NAME then
       self.written, self.written_ms = written[i + 2], core.monotonic_ms()
     end
   end
 end
 
-local function history_before(self, offset)
-  return History.new(self.topic, self.target.is_cluster, self.target.name .. "/", offset)
+local function search_before(self, offset)
+  return BackwardSearch.new(self.topic, self.target.is_cluster, self.target.name .. "/", offset)
 end
 
 --- Returns the last value of a key; on a cluster, the last before the claim.
 ---@param suffix string
 ---@param key? string instead of this mirror's, of the same topic
 ---@return string?
-function Ledger:get(suffix, key)
-  local history = self.history or history_before(self, must(self.topic:latest(0)))
-  return history:get((key or self.target.key) .. suffix)
+function ProgressTopic:get(suffix, key)
+  local search = self.search or search_before(self, must(self.topic:latest(0)))
+  return search:get((key or self.target.key) .. suffix)
 end
 
 --- A producer is also fenced when its transaction times out, so the claims tell whether a successor
---- has done it. Returns false if one has, and otherwise a later offset for `owned`.
+--- has done it. Returns nil if one has, and otherwise a later offset for `owned_until`.
 ---@param token string identifies this mirror
----@param owned integer an offset up to which it had the id
----@return integer|false
-function Ledger:check_owner(token, owned)
+---@param owned_until integer an offset up to which it had the id
+---@return integer?
+function ProgressTopic:check_owner(token, owned_until)
   local topic, is_taken = self.topic, false
-  local from, to = math.max(owned + 1, must(topic:earliest(0))), must(topic:latest(0))
+  local from, to = math.max(owned_until + 1, must(topic:earliest(0))), must(topic:latest(0))
   local function visit(key, value)
     if key == self.target.key .. "/owner" and value ~= token then is_taken = true end
   end
-  local stable = from < to and History.scan(topic, from, to, visit) or to
-  if is_taken then return false end
+  if from >= to then return to - 1 end
+  local stable = BackwardSearch.scan_cluster(topic, from, to, visit)
+  if is_taken then return nil end
   if stable < to then
     local hidden = { partition = 0, from = stable, to = to, isolation = "uncommitted" }
     for _, key, value in topic:records(hidden) do visit(key, value) end
@@ -117,14 +123,14 @@ local function commit(self, suffix, value)
   local chunk = Chunk.new()
   self:put(chunk, suffix, value)
   local done, message, code = self.target:commit(chunk)
-  chunk:clear(true)
+  chunk:free()
   must(done, message, code)
 end
 
 --- Takes the transactional id, and returns the offset of the claim.
 ---@param token string
 ---@return integer?
-function Ledger:claim(token)
+function ProgressTopic:claim(token)
   if not self.target.is_cluster then return nil end
   commit(self, "/owner", token)
   self.claimed = self.written
@@ -133,19 +139,38 @@ end
 
 --- Whether the progress can be read. Another mirror's open transaction may still hide it.
 ---@return boolean
-function Ledger:is_ready()
-  if self.history or not self.target.is_cluster then return true end
+function ProgressTopic:is_ready()
+  if self.search or not self.target.is_cluster then return true end
   local claimed = assert(self.claimed)
   if must(kafka().ends(self.topic, 1, false))[1] <= claimed then return false end
-  self.history = history_before(self, claimed)
+  self.search = search_before(self, claimed)
   return true
+end
+
+--- Whether another source has recently written to the topic. Only the new part of the tail is read.
+---@return boolean
+function ProgressTopic:has_other_sources()
+  local topic, prefix = self.topic, self.target.name .. "/"
+  local to = must(topic:latest(0))
+  local from = math.max(must(topic:earliest(0)), self.tail_from or 0, to - TAIL_RECORDS)
+  local range = { partition = 0, from = from, to = to, isolation = "uncommitted" }
+  local next_record, _, _, reader = topic:records(range)
+  for _, key in next_record do
+    local is_of_topic = key and key:sub(1, #prefix) == prefix
+    if is_of_topic and key:match("^[^/]*", #prefix + 1) ~= self.target.source_id then
+      if reader then reader:close() end
+      return true
+    end
+  end
+  self.tail_from = to
+  return false
 end
 
 --- Keeps the transactional id from expiring. Call between steps.
 ---@param text string the committed progress
-function Ledger:renew(text)
+function ProgressTopic:renew(text)
   if not self.written or core.monotonic_ms() - self.written_ms < RENEW_MS then return end
   commit(self, "", text)
 end
 
-return Ledger
+return ProgressTopic
