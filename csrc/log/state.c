@@ -58,6 +58,13 @@ static sdm_expiry_marks marks_of(sdm_control *c) {
   return (sdm_expiry_marks){atomic_load(&marks->marked_from), atomic_load(&marks->receives_unmarked) != 0};
 }
 
+/* The next append saves a new start, because it has to reserve offsets again. */
+void sdm_log_state_adopt_marks(sdm_control *c, sdm_expiry_marks saved, int64_t end) {
+  if (saved.marked_from > end) atomic_store(&c->reserved_end, 0);
+  atomic_store(&sdm_control_marks(c)->marked_from, saved.marked_from < end ? saved.marked_from : end);
+  atomic_store(&sdm_control_marks(c)->receives_unmarked, saved.receives_unmarked);
+}
+
 static int write_slot(sdm_log *l, int64_t reserved_end, bool clean) {
   SDM_ASSERT(sdm_lock_is_held(&l->control->metadata));
   sdm_control *c = l->control;

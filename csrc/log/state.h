@@ -23,6 +23,9 @@ bool sdm_log_state_estimate(sdm_state_file *s, int64_t end, int64_t recovery_poi
 /* Writes the next slot, durable on return, from what the control page knows; holding control->lock. clean: the log ends here, in order. */
 int sdm_log_state_write_locked(sdm_log *l, int64_t reserved_end, bool clean);
 
+/* Puts the saved marks into a page that is being recovered. After an earlier release, they start at the log end. */
+void sdm_log_state_adopt_marks(sdm_control *c, sdm_expiry_marks saved, int64_t end);
+
 /* Renews the reservation before appends need it, without control->lock. */
 bool sdm_log_reservation_is_low(const sdm_log *l);
 int sdm_log_reserve_ahead(sdm_log *l);

@@ -483,15 +483,6 @@ static void carry_stage(recovery *r) {
   atomic_store(&e->staged_count, atomic_load(&old->staged_count));
 }
 
-/* After an earlier release, the marks begin at the log end. The next append saves that, because it has to reserve offsets again. */
-static void publish_marks(const recovery *r) {
-  sdm_control *c = r->log->control;
-  int64_t end = r->fresh ? 0 : end_with_stage(r), marked_from = r->state.marks.marked_from;
-  if (marked_from > end) atomic_store(&c->reserved_end, 0);
-  atomic_store(&sdm_control_marks(c)->marked_from, marked_from < end ? marked_from : end);
-  atomic_store(&sdm_control_marks(c)->receives_unmarked, r->state.marks.receives_unmarked);
-}
-
 static void publish(recovery *r) {
   sdm_control *c = r->log->control;
   int64_t first = r->uploaded_start < r->bases[0] ? r->uploaded_start : r->bases[0], start = first > r->log_start ? first : r->log_start;
@@ -508,7 +499,7 @@ static void publish(recovery *r) {
   atomic_store(&c->leader_epoch, r->leader_epoch);
   atomic_store(&c->clean_offset, r->clean_offset);
   atomic_store(&c->reserved_end, r->state.clean || r->unsaved || r->state.damaged ? 0 : r->state.reserved_end);
-  publish_marks(r);
+  sdm_log_state_adopt_marks(c, r->state.marks, r->fresh ? 0 : end_with_stage(r));
   c->least_end = next_free_offset(r, r->end.sealed_end);
   c->state_sequence = r->unsaved && r->state.sequence > 0 ? r->before->state_sequence : r->state.sequence;
   c->clean_end = r->state.clean && !r->unsaved ? r->state.end : -1;

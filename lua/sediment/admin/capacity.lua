@@ -84,7 +84,7 @@ end
 ---@return table<string, sediment.position[]> positions by topic
 function capacity.plan(store)
   local plan, by_topic = { topics = {}, groups_at_risk = {}, worst_case = 0, growth = 0 }, {}
-  local is_local, groups = call.is_local(store), must(group_status.all(store))
+  local is_local, groups = call.is_local(store), group_status.all(store)
   local estimate, sizes = nil, {}
   if is_local then
     estimate, sizes = Estimate.begin(store, plan)
@@ -94,7 +94,7 @@ function capacity.plan(store)
   plan.tier = tiering.of(store)
   call.each_topic(store, function(name, topic)
     local config, stats = must(topic:config()), must(topic:stats())
-    local replication = is_local and 1 or must(require("sediment.kafka.topics").replicas(topic, 0))
+    local replication = is_local and 1 or require("sediment.kafka.topics").replicas(topic, 0)
     local partitions = #stats.partitions + 1
     local remote = tiering.totals(stats)
     local bound, uncapped = local_bound(config, partitions * replication, plan.tier, remote)

@@ -2,10 +2,13 @@
 -- creates no file, so read access is enough and a frozen member cannot block it.
 local check = require "sediment.base.check"
 local core = require "sediment.core"
+local errors = require "sediment.base.errors"
 local group = require "sediment.local.group"
 local groups = require "sediment.local.groups"
 local mirror_status = require "sediment.admin.mirror_status"
 local retention_groups = require "sediment.topic.retention_groups"
+
+local must = errors.must
 
 local group_status = {}
 
@@ -32,13 +35,9 @@ local function of_commits(topics)
 end
 
 ---@param store sediment.store
----@return table<string, sediment.group_status>? groups, string? message, string? code
+---@return table<string, sediment.group_status>
 local function of_local_store(store)
-  local found, message, code = groups.look(store)
-  if not found then return nil, message, code end
-  local texts
-  texts, message, code = core.roster_scan(store)
-  if not texts then return nil, message, code end
+  local found, texts = groups.look(store), must(core.roster_scan(store))
   local all = {}
   for name, g in pairs(found) do
     if next(g.topics) then all[name] = of_commits(g.topics) end
@@ -46,10 +45,7 @@ local function of_local_store(store)
   for _, text in ipairs(texts) do
     local name, members = group.parse(text)
     for _, member in ipairs(members) do
-      local alive
-      alive, message, code = core.roster_probe(store, name, member.slot, member.slot)
-      if not alive then return nil, message, code end
-      if alive > 0 then
+      if must(core.roster_probe(store, name, member.slot, member.slot)) > 0 then
         local status = all[name] or { members = 0, offsets = {}, subscribed = {} }
         all[name], status.members = status, status.members + 1
         for _, topic in ipairs(member.topics) do status.subscribed[topic] = true end
@@ -61,33 +57,28 @@ end
 
 --- Every group that has a commit or a live member, by name.
 ---@param store sediment.store
----@return table<string, sediment.group_status>? groups, string? message, string? code
+---@return table<string, sediment.group_status>
 function group_status.all(store)
   if check.is_local_store(store) then return of_local_store(store) end
-  local names, message, code = store:groups()
-  if not names then return nil, message, code end
   local all = {}
-  for _, name in ipairs(names) do
-    all[name], message, code = store:group(name)
-    if not all[name] and code ~= "not_found" then return nil, message, code end
+  for _, name in ipairs(must(store:groups())) do
+    all[name] = errors.unless("not_found", store.group, store, name)
   end
   return all
 end
 
 ---@param store sediment.store
 ---@param name string
----@return sediment.group_status? status, string? message, string? code
+---@return sediment.group_status
 function group_status.of(store, name)
-  if not check.is_local_store(store) then return store:group(name) end
-  local all, message, code = of_local_store(store)
-  if not all then return nil, message, code end
+  if not check.is_local_store(store) then return must(store:group(name)) end
+  local all = of_local_store(store)
   local status = all[name] or { members = 0, offsets = {} }
   if status.members == 0 then
     -- Members hold their slots even if the membership file is corrupt.
-    status.members, message, code = core.roster_probe(store, name, 0, group.MOST - 1)
-    if not status.members then return nil, message, code end
+    status.members = must(core.roster_probe(store, name, 0, group.MOST - 1))
   end
-  if status.members == 0 and not all[name] then return groups.not_found(name) end
+  if status.members == 0 and not all[name] then groups.not_found(name) end
   return status
 end
 

@@ -57,7 +57,7 @@ function loss.total(store, name, cuts, config)
       total[field] = cut[field] and total[field] + cut[field]
     end
   end
-  local groups = must(group_status.all(store))
+  local groups = group_status.all(store)
   group_status.add_awaited(groups, name, config or {})
   for _, group in ipairs(call.sorted_keys(groups)) do
     local status, unread = groups[group], 0

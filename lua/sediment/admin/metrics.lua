@@ -250,7 +250,7 @@ local function add_labels(lines, labels)
 end
 
 local function text_of(store, labels)
-  local stats, limited, found, now = { topics = {} }, {}, errors.must(group_status.all(store)), core.now(store)
+  local stats, limited, found, now = { topics = {} }, {}, group_status.all(store), core.now(store)
   local mirrored = {}
   call.each_topic(store, function(name, topic)
     stats.topics[name] = measure(topic, now)

@@ -144,11 +144,11 @@ local function accept_purges(store, group, moves, committed)
   end
   if not list[1] then return end
   local commits = offsets.of_group(store, group)
-  must(membership.alone(store, group, function(members)
-    if members > 0 then return nil, HAS_MEMBERS:format(group), "busy" end
-    return commits:put(list)
-  end))
-  must(commits:flush())
+  membership.alone(store, group, function(members)
+    if members > 0 then errors.fail("busy", HAS_MEMBERS, group) end
+    commits:put(list)
+  end)
+  commits:flush()
 end
 
 --- Whether `sediment run` keeps a checkpoint for the group in this writable store.
@@ -170,7 +170,7 @@ end
 ---@param options { topics: string[], partition?: integer, dry_run?: boolean }
 ---@return table[] moves each with topic, partition, previous, offset, lag and purge_floor
 function positions.seek(store, group, to, options)
-  local status, message, code = group_status.of(store, group)
+  local status, message, code = errors.catch(group_status.of, store, group)
   status = code == "not_found" and { members = 0, offsets = {} } or must(status, message, code)
   if status.members > 0 and not options.dry_run then
     errors.fail("busy", HAS_MEMBERS, group)
@@ -196,7 +196,7 @@ function positions.seek(store, group, to, options)
     return moves
   end
   if call.is_local(store) then
-    local previous = must(offsets.of_group(store, group):all())
+    local previous = offsets.of_group(store, group):all()
     if offsets.has_permanent(previous) then offsets.make_permanent(store, group) end
     offsets.set_script(store, group, offsets.script_of(previous))
   end

@@ -68,7 +68,7 @@ function queues.list(store, topic, group)
     if its_topic ~= (topic or its_topic) or its_group ~= (group or its_group) then return end
     found[its_group .. " " .. its_topic] = { topic = its_topic, group = its_group }
   end
-  for name, commits in pairs(must(offsets.all(store, group))) do
+  for name, commits in pairs(offsets.all(store, group)) do
     for _, its_topic in ipairs(queue_commit.topics(commits.topics)) do add(its_topic, name) end
   end
   for _, name in ipairs(must(store:topics())) do
@@ -218,7 +218,7 @@ function queues.seek(store, group, moves, is_latest, is_dry_run)
     table.insert(by_topic[move.topic], move)
   end
   local function move_all(members)
-    if members > 0 then return nil, HAS_WORKERS:format(group), "busy" end
+    if members > 0 then errors.fail("busy", HAS_WORKERS, group) end
     for _, queue in ipairs(list) do
       local its = by_topic[queue.topic]
       if its[1] then
@@ -230,7 +230,7 @@ function queues.seek(store, group, moves, is_latest, is_dry_run)
     end
     return true
   end
-  if is_dry_run then move_all(0) else must(membership.alone(store, group, move_all)) end
+  if is_dry_run then move_all(0) else membership.alone(store, group, move_all) end
   return true
 end
 
@@ -251,11 +251,9 @@ end
 --- store:delete_group, which also deletes the state of the group's queues.
 ---@param store any
 ---@param group string
----@return true?, string?, string?
+---@return true
 function queues.delete_group(store, group)
-  return groups.delete(store, group, function()
-    return errors.catch(delete_queues, store, group)
-  end)
+  return groups.delete(store, group, function() return delete_queues(store, group) end)
 end
 
 return queues

@@ -6,6 +6,7 @@ local transact = require "sediment.kafka.producer_claims"
 local core = require "sediment.kafka.core"
 local cluster_log = require("sediment.kafka.table").log
 local record_size = require "sediment.topic.record_size"
+local errors = require "sediment.base.errors"
 
 local BATCH, BATCH_BYTES, FIELDS = 512, 1024 * 1024, 5
 local PATIENCE_MS = 1000                  -- A table's reader then responds, so that a long load does not time out.
@@ -208,14 +209,14 @@ function tasks.call(number, call, had, method, ...)
   if not done and method ~= "close" then return nil, message, code end
   local first
   local receiver = OF_BACKEND[method] and consumer.backend or consumer
-  first, message, code = receiver[method](receiver, ...)
+  first, message, code = errors.catch(receiver[method], receiver, ...)
   if method == "poll" and first then given_by[consumer] = { call = call, firsts = firsts_of(first), is_lost = false } end
   return first, message, code
 end
 
 function tasks.backend(number, method, ...)
   local backend = objects[number].backend
-  backend[method](backend, ...)
+  errors.catch(backend[method], backend, ...)
 end
 
 function tasks.quiet(partitions)

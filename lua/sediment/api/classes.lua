@@ -1,8 +1,21 @@
 -- Builds the classes of a backend from the method table.
 local check = require "sediment.base.check"
+local errors = require "sediment.base.errors"
 local rows = require "sediment.api.methods"
 
 local classes = {}
+
+local function results(...) return ... end
+
+-- Usage errors are raised at the program's line, as without this wrapper.
+local function returning_failures(name, f)
+  return function(...) return results(check.relay_to(3, name, pcall(errors.catch, f, ...))) end
+end
+
+local function public_method(row, f)
+  assert(f, row[2])
+  return row.raises and returning_failures(row[2], f) or f
+end
 
 --- The methods of a backend's userdata, which block.
 ---@param implementation fun(row: table): function?
@@ -11,7 +24,7 @@ function classes.plain(implementation)
   local built = { store = {}, topic = {} }
   for _, row in ipairs(rows) do
     local class = built[row[1]]
-    if class then class[row[2]] = assert(implementation(row), row[2]) end
+    if class then class[row[2]] = public_method(row, implementation(row)) end
   end
   return built
 end

@@ -12,6 +12,7 @@
 --   runs_function it calls the program's function, whose errors must pass through unchanged
 --   takes_handle  it has two arguments, and gets the store's handle after them
 --   is_iterator   it raises its failures
+--   raises        its implementation raises them, and classes.lua turns them into results
 --   cluster       why a cluster does not support it. Otherwise kafka/backend.lua or the cluster's
 --                 C module has a function of that name.
 local lazy = require "sediment.base.lazy"
@@ -93,7 +94,8 @@ return {
     yields = is_programs_table },
   { "store", "kv", cost = "short", call = open_kv, opens_topics = true, defer = later(kv, "defer"),
     yields = always },
-  { "store", "consumer", cost = "short", call = later(consumer, "open"), opens_topics = true },
+  { "store", "consumer", cost = "short", call = later(consumer, "open"), opens_topics = true,
+    raises = true },
   { "store", "transaction", cost = "wait", call = later(transaction),
     only_if = syncs("transaction", 2), runs_function = true },
   { "store", "job", cost = "short", call = later(hosted, "open_local"), opens_topics = true,
@@ -101,9 +103,9 @@ return {
   { "store", "window", cost = "short", call = later(hosted, "no_window") },
   { "store", "queue", cost = "short", call = later(open_queue), opens_topics = true,
     yields = always, cluster = "mirror the topic into a local store, and queue it there" },
-  { "store", "groups", cost = "short", call = later(groups, "names") },
-  { "store", "group", cost = "short", call = later(groups, "describe") },
-  { "store", "delete_group", cost = "short", call = later(queues, "delete_group") },
+  { "store", "groups", cost = "short", call = later(groups, "names"), raises = true },
+  { "store", "group", cost = "short", call = later(groups, "describe"), raises = true },
+  { "store", "delete_group", cost = "short", call = later(queues, "delete_group"), raises = true },
   { "store", "pending", cost = "short", call = later(async, "pending") },
   { "store", "deliver", cost = "short", call = later(async, "deliver") },
   { "store", "stats", cost = "short" },

@@ -5,6 +5,8 @@ local core = require "sediment.core"
 
 local errors = {}
 
+local of_program = setmetatable({}, { __mode = "k" }) -- what its callbacks have raised
+
 --- Raises a failure. With further arguments, the message is their format.
 ---@param code string
 ---@param message string
@@ -30,7 +32,8 @@ end
 local function to_results(ok, ...)
   if ok then return ... end
   local raised = ...
-  if type(raised) ~= "table" or not raised.code then error(raised, 0) end
+  local is_failure = type(raised) == "table" and raised.code and not of_program[raised]
+  if not is_failure then error(raised, 0) end
   return nil, raised.message, raised.code
 end
 
@@ -39,6 +42,17 @@ end
 ---@param ... any
 ---@return any ...
 function errors.catch(f, ...) return to_results(pcall(f, ...)) end
+
+--- Returns the first result of `f`, or nil if it fails with that code.
+---@param code string
+---@param f function
+---@param ... any
+---@return any
+function errors.unless(code, f, ...)
+  local result, message, its_code = errors.catch(f, ...)
+  if result == nil and its_code == code then return nil end
+  return errors.must(result, message, its_code)
+end
 
 --- Returns the first result of `f`. If that raises anything, this calls `undo` and raises it again.
 ---@param undo function
@@ -50,6 +64,27 @@ function errors.undo_on_failure(undo, f, ...)
   if ok then return result end
   undo()
   error(result, 0)
+end
+
+--- The same, but it calls `cleanup` in any case.
+---@param cleanup function
+---@param f function
+---@param ... any
+---@return any
+function errors.with_cleanup(cleanup, f, ...)
+  local result = errors.undo_on_failure(cleanup, f, ...)
+  cleanup()
+  return result
+end
+
+--- Calls a function of the program. Whatever that raises, `catch` does not turn it into a result.
+---@param f function
+---@param ... any
+function errors.call_program(f, ...)
+  local ok, raised = pcall(f, ...)
+  if ok then return end
+  if type(raised) == "table" then of_program[raised] = true end
+  error(raised, 0)
 end
 
 --- Turns a function that raises its failures into one that returns them.

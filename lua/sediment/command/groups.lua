@@ -65,13 +65,11 @@ local function mirrors_of(group)
 end
 
 local function list(store, as_json)
-  local all, message, code = group_status.all(store)
-  if not all then return nil, message, code end
+  local all = group_status.all(store)
   local rows = { { "group", "members", "lag" } }
   for _, name in ipairs(sorted(all)) do
     local group, total = all[name], 0
-    local done
-    done, message, code = each_partition(store, group, function(_, _, _, _, lag) total = total + lag end)
+    local done, message, code = each_partition(store, group, function(_, _, _, _, lag) total = total + lag end)
     if not done then return nil, message, code end
     local statuses, lines = mirrors_of(group)
     local lag = statuses and not next(group.offsets) and "-" or text.grouped(total)
@@ -84,12 +82,10 @@ local function list(store, as_json)
 end
 
 local function describe(store, name, as_json)
-  local group, message, code = group_status.of(store, name)
-  if not group then return nil, message, code end
+  local group = group_status.of(store, name)
   local rows = { { "topic", "partition", "committed", "log end", "lag", "at", "metadata" } }
   local partitions = {}
-  local done
-  done, message, code = each_partition(store, group, function(topic, p, commit, log_end, lag)
+  local done, message, code = each_partition(store, group, function(topic, p, commit, log_end, lag)
     commit = commit or {}
     partitions[#partitions + 1] = { topic = topic, partition = p, committed = commit.offset, log_end_offset = log_end, lag = lag,
                                     timestamp = commit.timestamp, metadata = commit.metadata }

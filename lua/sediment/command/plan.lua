@@ -9,6 +9,7 @@ local call = require "sediment.admin.call"
 local queue_holds = require "sediment.local.queue_holds"
 local queues = require "sediment.admin.queues"
 local text = require "sediment.command.text"
+local errors = require "sediment.base.errors"
 
 local plan = {}
 
@@ -24,7 +25,7 @@ end
 local function replicas_differ(topic, definition, lines, only_tell)
   local wanted = definition.replication
   if not wanted then return false end
-  local has, message, code = require "sediment.kafka.topics".replicas(topic, wanted)
+  local has, message, code = errors.catch(require "sediment.kafka.topics".replicas, topic, wanted)
   if code == "policy" and only_tell then return true end
   if not has then return nil, message, code end
   if has > wanted then
@@ -89,7 +90,7 @@ end
 -- Whether store:topic would do it, of a store here or on a cluster.
 local function would(store, ...)
   if check.is_local_store(store) then return core.check_topic(store, ...) end
-  return require "sediment.kafka.topics".check(store, ...)
+  return errors.catch(require "sediment.kafka.topics".check, store, ...)
 end
 
 -- The step, or nil, message, code if it could not be made.

@@ -56,7 +56,7 @@ end
 
 local function show(store, given)
   local list = queues.stats(store, given.topic, given.group)
-  local groups, failure = errors.must(group_status.all(store)), nil
+  local groups, failure = group_status.all(store), nil
   for _, stats in ipairs(list) do
     stats.workers = groups[stats.group] and groups[stats.group].members or 0
     if stats.error then

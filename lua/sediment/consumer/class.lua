@@ -2,6 +2,7 @@
 -- The backends are sediment/local/backend.lua and sediment/kafka/consumer.lua.
 local check = require "sediment.base.check"
 local consumer_options = require "sediment.consumer.options"
+local errors = require "sediment.base.errors"
 local iterator = require "sediment.consumer.iterator"
 local reuse = require "sediment.consumer.reuse"
 
@@ -11,7 +12,7 @@ local reuse = require "sediment.consumer.reuse"
 ---@field partition integer
 ---@field position? integer the next offset to deliver, once known
 
---- A method that fails returns nil, message, code.
+--- Its methods raise their failures, and `call` turns those into results.
 ---@class sediment.consumer.backend
 ---@field group? string
 ---@field life { closed: boolean } the state of the store
@@ -149,12 +150,8 @@ end
 ---@param p integer
 ---@param f function
 local function with_place(backend, topic, p, f, ...)
-  local done, message, code = backend:refresh()
-  if not done then return nil, message, code end
-  local place
-  place, message, code = backend:place(topic, p)
-  if not place then return nil, message, code end
-  return f(backend, place, ...)
+  backend:refresh()
+  return f(backend, backend:place(topic, p), ...)
 end
 
 ---@param topic string
@@ -170,13 +167,9 @@ end
 ---@param to integer|string|{ time: integer }
 local function seek(backend, place, to)
   if type(to) == "number" then return backend:seek(place, to) end
-  local start, log_end, code = backend:bounds(place)
-  if not start then return nil, log_end, code end
+  local start, log_end = backend:bounds(place)
   if type(to) == "string" then return backend:seek(place, to == "earliest" and start or log_end) end
-  local topic, offset, message
-  topic, message, code = backend:topic(place.topic)
-  if topic then offset, message, code = topic:offset_for_time(to.time, place.partition) end
-  if not offset and message then return nil, message, code end
+  local offset = errors.must(backend:topic(place.topic):offset_for_time(to.time, place.partition))
   return backend:seek(place, offset or log_end)
 end
 
@@ -207,8 +200,7 @@ end
 
 ---@param backend sediment.consumer.backend
 local function assignment(backend)
-  local done, message, code = backend:refresh()
-  if not done then return nil, message, code end
+  backend:refresh()
   return consumer_options.assignment(backend:assigned())
 end
 
@@ -219,21 +211,15 @@ end
 ---@param backend sediment.consumer.backend
 ---@param place sediment.consumer.place
 local function partition_lag(backend, place)
-  local start, log_end, code = backend:bounds(place)
-  if not start then return nil, log_end, code end
+  local start, log_end = backend:bounds(place)
   local from = place.position
-  if not from and backend.group then
-    local message
-    from, message, code = backend:committed(place.topic, place.partition)
-    if not from and message then return nil, message, code end
-  end
+  if not from and backend.group then from = backend:committed(place.topic, place.partition) end
   return math.max(0, log_end - math.max(from or start, start))
 end
 
 ---@param backend sediment.consumer.backend
 local function lag(backend)
-  local done, message, code = backend:refresh()
-  if not done then return nil, message, code end
+  backend:refresh()
   return consumer_options.lag(backend:assigned(), function(place)
     return partition_lag(backend, place)
   end)
@@ -245,7 +231,7 @@ function Consumer:close()
   check.receiver(self, Consumer, "close", 2)
   if self.closed then return true end
   self.closed = true
-  return self.backend:close()
+  return errors.catch(self.backend.close, self.backend)
 end
 
 Consumer.__close = Consumer.close

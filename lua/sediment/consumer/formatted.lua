@@ -46,17 +46,14 @@ end
 
 local function read(backend, formats, read_raw, max, timeout_ms)
   while true do
-    local list, second, code = read_raw(backend, max, timeout_ms)
-    if not list then return nil, second, code end
+    local list, second = read_raw(backend, max, timeout_ms)
     local stop, raised = formatted.decode(formats, list)
     local record = list[stop]
     if stop then take_back(backend, list, stop) end
     if stop ~= 1 then return list, second end
-    local done, message
-    done, message, code = formatted.resolve(formats, record, raised)
-    if not done then return nil, message, code end
+    errors.must(formatted.resolve(formats, record, raised))
     if backend.closed or backend.life.closed then
-      return nil, "the consumer was closed during the poll", "closed"
+      errors.fail("closed", "the consumer was closed during the poll")
     end
   end
 end

@@ -26,11 +26,9 @@ local NO_PLACE = {} -- absorbs the position when the backend has already advance
 --- A partition that has moved to another member is left to that member.
 ---@param of sediment.consumer.iteration
 local function commit_handled(of)
-  local done, message, code = of.commit()
-  if code ~= "fenced" then return done, message, code end
-  done, message, code = of.refresh()
-  if done then done, message, code = of.commit() end
-  return done or code == "fenced" or nil, message, code
+  local function commit() return must(of.commit()) end
+  if errors.unless("fenced", commit) then return end
+  errors.unless("fenced", function() return must(of.refresh()) and commit() end)
 end
 
 ---@param every? integer records per commit; the iterator also commits before it waits
@@ -46,7 +44,7 @@ return function(every, timeout_ms, of)
 
   local function commit_from(count)
     if not every or uncommitted < count then return end
-    must(commit_handled(of))
+    commit_handled(of)
     uncommitted = 0
   end
 

@@ -135,8 +135,7 @@ end
 function consumer_options.lag(places, lag_of)
   local lag = { total = 0, topics = {} }
   for _, place in ipairs(places) do
-    local n, message, code = lag_of(place)
-    if not n then return nil, message, code end
+    local n = lag_of(place)
     under(lag.topics, place.topic)[place.partition], lag.total = n, lag.total + n
   end
   return lag

@@ -14,7 +14,7 @@ local fail, must = errors.fail, errors.must
 local HAS_TASKS = "group '%s' is a queue with unfinished tasks, which its offsets have passed: finish them, or use backup"
 
 local function without_members(store, name, where)
-  local known, message, code = group_status.of(store, name)
+  local known, message, code = errors.catch(group_status.of, store, name)
   if code == "not_found" then return { members = 0, offsets = {} } end
   if must(known, message, code).members == 0 then return known end
   fail("busy", "group '%s' has %s in %s: stop them before copying its offsets", name, numbers.count(known.members, "member"), where)

@@ -5,6 +5,7 @@ local ours = require "sediment.core"
 local all_partitions = require "sediment.topic.all_partitions"
 local append_async = require "sediment.kafka.append_async"
 local consumer = require "sediment.kafka.consumer"
+local errors = require "sediment.base.errors"
 local Feed = require "sediment.kafka.consumer.feed"
 local groups = require "sediment.kafka.groups"
 local pending = require "sediment.topic.pending"
@@ -72,17 +73,17 @@ local Store = {
 }
 for name, f in pairs { topic = topics.open, delete_topic = topics.delete, stats = topics.all_stats, groups = groups.names,
                        group = groups.describe, delete_group = groups.delete } do
-  Store[name] = method(name, timed(f))
+  Store[name] = method(name, timed(errors.returning(f)))
 end
 
 local Topic = {
-  wait = method("wait", topics.wait), records = all_partitions.records(core.topic.records),
+  wait = method("wait", errors.returning(topics.wait)), records = all_partitions.records(core.topic.records),
   append_async = append_async.append_async,
 }
 for name, f in pairs { describe = topics.describe, config = topics.config, alter = topics.alter, stats = topics.stats,
                        delete_records = core.topic.delete_records,
                        flush = pending.flushing(core.life, core.topic.flush, core.timeout_ms) } do
-  Topic[name] = method(name, timed(f))
+  Topic[name] = method(name, timed(errors.returning(f)))
 end
 
 -- A store, and those of its options that the Lua side keeps. `writes`: it is for append_async alone, and opening it asks nobody.

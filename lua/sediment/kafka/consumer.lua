@@ -5,11 +5,14 @@ local check = require "sediment.base.check"
 local claims = require "sediment.consumer.claims"
 local consumer = require "sediment.consumer.class"
 local consumer_options = require "sediment.consumer.options"
+local errors = require "sediment.base.errors"
 local formatted = require "sediment.consumer.formatted"
 local note_poll = require("sediment.kafka.transaction").note_poll
 local objects = require "sediment.kafka.objects"
 local Feed = require "sediment.kafka.consumer.feed"
 local Places = require "sediment.kafka.consumer.places"
+
+local fail, must = errors.fail, errors.must
 
 local Backend = { scheduler = Scheduler.blocking }
 Backend.__index = Backend
@@ -21,7 +24,7 @@ local function results(...) return ... end
 -- All requests of one call share a deadline, and usage errors are raised at the method's caller.
 function Backend:call(method, wait_ms, f, ...)
   self.feed:take_back()
-  return results(check.relay_to(3, method, pcall(objects.in_time, self.store, wait_ms, f, self, ...)))
+  return results(check.relay_to(3, method, pcall(objects.in_time, self.store, wait_ms, errors.catch, f, self, ...)))
 end
 
 local function read(self, method, ...)
@@ -52,8 +55,7 @@ end
 local function own(self, list)
   local flat = {}
   for _, c in ipairs(list) do
-    local place, message, code = self.feed:place(c.topic, c.partition)
-    if not place then return nil, message, code end
+    self.feed:place(c.topic, c.partition)
     flat[#flat + 1], flat[#flat + 2], flat[#flat + 3], flat[#flat + 4] = c.topic, c.partition, c.offset, c.metadata or false
   end
   return flat
@@ -70,10 +72,8 @@ end
 
 local function commit(self, list)
   if #list == 0 then return true end
-  local flat, message, code = own(self, list)
-  local done
-  if flat then done, message, code = self.feed.source:commit(flat) end
-  if not done then return nil, message, code end
+  local flat = own(self, list)
+  must(self.feed.source:commit(flat))
   return self:note_commit(flat)
 end
 
@@ -82,7 +82,7 @@ local REPEATED = "group '%s' rebalanced between the polls of this transaction; r
 
 function Backend:commit(list)
   claims.override(self.life, self)
-  if not list and self.feed:take_loss() then return nil, DIVIDED:format(self.group), "fenced" end
+  if not list and self.feed:take_loss() then fail("fenced", DIVIDED, self.group) end
   return commit(self, list or self:moved())
 end
 
@@ -90,26 +90,23 @@ end
 --- A transaction that has polled since `began_ms`, both before and after one, would have those records twice.
 function Backend:prepare_offsets(list, began_ms)
   self.feed:take_back()
-  if self.feed.lost_in == self.feed.polls then return nil, DIVIDED:format(self.group), "fenced" end
-  if self.feed.lost_ms and self.feed.lost_ms >= began_ms then return nil, REPEATED:format(self.group), "fenced" end
-  local places, message, code = own(self, list or self:moved())
-  if not places then return nil, message, code end
+  if self.feed.lost_in == self.feed.polls then fail("fenced", DIVIDED, self.group) end
+  if self.feed.lost_ms and self.feed.lost_ms >= began_ms then fail("fenced", REPEATED, self.group) end
+  local places = own(self, list or self:moved())
   for i = 4, #places, 4 do
     if places[i] and places[i]:find("\0", 1, true) then
-      return nil, "commit_offsets: librdkafka does not support metadata with a zero byte", "unsupported"
+      fail("unsupported", "commit_offsets: librdkafka does not support metadata with a zero byte")
     end
   end
-  local identity
-  identity, message, code = self.feed.source:identity()
-  return identity and { identity = identity, places = places }, message, code
+  return { identity = must(self.feed.source:identity()), places = places }
 end
 
 -- After a rebalance, another member may have committed further. A failed seek is repeated by the next poll.
 local function rewind(self, place, offset, has_rebalanced)
-  if has_rebalanced then offset = math.max(offset, self:committed(place.topic, place.partition) or offset) end
+  if has_rebalanced then offset = math.max(offset, errors.catch(self.committed, self, place.topic, place.partition) or offset) end
   if not place.position or place.position <= offset then return end
   place.position = offset
-  self.feed:go(place, offset)
+  errors.catch(self.feed.go, self.feed, place, offset)
 end
 
 --- Takes back what a transaction has polled: `firsts[topic][partition]` is the lowest offset. `began_ms` is negative if it may have
@@ -128,7 +125,7 @@ end
 
 function Backend:unread(firsts) self:rewind(firsts, math.huge) end
 
-function Backend:committed(topic, p) return self.feed.source:committed(topic, p) end
+function Backend:committed(topic, p) return self.feed:committed(topic, p) end
 function Backend.metadata_limit() return METADATA_MOST end
 
 -- -------------------------------------------------------------------------------------------------------------------------- positions
@@ -148,7 +145,7 @@ function Backend:pause(place, paused) return self.feed:pause(place, paused) end
 
 -- ------------------------------------------------------------------------------------------------------------------- opening and closing
 
-function Backend:close() return self.feed:close() end
+function Backend:close() return must(self.feed:close()) end
 
 --- store:consumer{...}
 local function open(store, options)
@@ -159,10 +156,9 @@ local function open(store, options)
   end
   for _, name in ipairs(given.topics) do objects.topic_name("consumer", name) end
   if given.on_corrupt then
-    return nil, "on_corrupt: only \"fail\" is supported on a Kafka cluster", "unsupported"
+    fail("unsupported", "on_corrupt: only \"fail\" is supported on a Kafka cluster")
   end
-  local feed, message, code = objects.in_time(store, given.group and Feed.JOIN_MS or 0, Feed.open, store, given)
-  if not feed then return nil, message, code end
+  local feed = objects.in_time(store, given.group and Feed.JOIN_MS or 0, Feed.open, store, given)
   local backend = { store = store, life = core.life(store), feed = feed, group = given.group }
   return consumer.new(formatted.attach(setmetatable(backend, Backend), given))
 end

@@ -1,14 +1,16 @@
 -- Consumer groups of a cluster, as store:groups and its like tell of them; described in sediment/types.lua.
 local core = require "sediment.kafka.core"
 local check = require "sediment.base.check"
+local errors = require "sediment.base.errors"
 local objects = require "sediment.kafka.objects"
+
+local fail, must = errors.fail, errors.must
 
 local groups = {}
 
 function groups.names(store)
   objects.store(store, "groups")
-  local list, message, code = core.groups(store)
-  if not list then return nil, message, code end
+  local list = must(core.groups(store))
   table.sort(list)
   return list
 end
@@ -20,13 +22,12 @@ end
 
 local NAME_MOST = 32767                   -- of Kafka's protocol: a broker hangs up on a longer one
 
-local function not_found(name) return nil, ("there is no consumer group '%s'"):format(name:sub(1, 300)), "not_found" end
+local function not_found(name) fail("not_found", "there is no consumer group '%s'", name:sub(1, 300)) end
 
 -- DescribeGroups calls every group dead that does not use the classic protocol (KIP-848). ListGroups has its real state, but no
 -- member count. librdkafka does not list other kinds of group, such as streams groups: one that has commits may have members.
 local function complete_from_listing(store, name, group)
-  local active, message, code = core.group_is_active(store, name)
-  if message then return nil, message, code end
+  local active = must(core.group_is_active(store, name))
   if active == nil and not next(group.offsets) then return not_found(name) end
   if active ~= false then group.members, group.members_estimated = 1, true end
   return group
@@ -37,7 +38,7 @@ function groups.describe(store, name)
   check_name("group", name)
   if #name > NAME_MOST then return not_found(name) end
   local members, commits, dead, assigned = core.group(store, name)
-  if not members then return nil, commits, dead end
+  must(members, commits, dead)
   local offsets = {}
   for _, c in ipairs(commits) do
     local topic, p, offset, metadata = c[1], c[2], c[3], c[4]
@@ -55,13 +56,12 @@ function groups.delete(store, name)
   objects.store(store, "delete_group")
   check_name("delete_group", name)
   if #name > NAME_MOST then return not_found(name) end
-  return core.delete_group(store, name)
+  return must(core.delete_group(store, name))
 end
 
 --- Commits for a group without joining it. `committer:commit { topic = { [p] = offset } }` fails while the group has members.
 function groups.committer(store, name)
-  local source, message, code = core.source(store, false, name, {}, "error")
-  if not source then return nil, message, code end
+  local source = must(core.source(store, false, name, {}, "error"))
   local committer = { close = function() return source:close() end }
   function committer.commit(_, offsets)
     local flat = {}

@@ -3,28 +3,29 @@ local core = require "sediment.kafka.core"
 local remedy = require("sediment.core").remedy
 local check = require "sediment.base.check"
 local configs = require "sediment.kafka.configs"
+local errors = require "sediment.base.errors"
 local Feed = require "sediment.kafka.consumer.feed"
 local objects = require "sediment.kafka.objects"
+
+local fail, must = errors.fail, errors.must
 
 local topics = {}
 
 local function create_topic(store, name, set, partitions, replication, dry)
-  return core.create_topic(store, name, partitions or 1, replication or -1, configs.texts(set), dry)
+  return must(core.create_topic(store, name, partitions or 1, replication or -1, configs.texts(set), dry))
 end
 
 -- A request that was repeated may already have succeeded.
 local function grow_topic(topic, partitions, dry)
   local done, message, code = core.grow_topic(topic, partitions, dry)
   if code == "policy" and topic:partitions() == partitions then return true end
-  return done, message, code
+  return must(done, message, code)
 end
 
 -- ------------------------------------------------------------------------------------------------------------------------------ configs
 
 local function describe(topic)
-  local described, message, code = core.describe(topic)
-  if not described then return nil, message, code end
-  described = configs.understand(described)
+  local described = configs.understand(must(core.describe(topic)))
   local partitioner = core.partitioner(topic)
   described.partitioner = { value = partitioner, source = partitioner == "murmur2" and "default" or "topic" }
   return described
@@ -45,10 +46,8 @@ end
 
 function topics.config(topic)
   objects.topic(topic, "config")
-  local described, message, code = describe(topic)
-  if not described then return nil, message, code end
   local values = {}
-  for name, config in pairs(described) do values[name] = config.value end
+  for name, config in pairs(describe(topic)) do values[name] = config.value end
   return values
 end
 
@@ -70,7 +69,7 @@ local function merge(described, set, reset)
 end
 
 local function refuse_growth(topic, count, partitions)
-  return nil, ("topic '%s' has %d partitions; the count cannot be reduced to %d"):format(core.name(topic), count, partitions), "policy"
+  fail("policy", "topic '%s' has %d partitions; the count cannot be reduced to %d", core.name(topic), count, partitions)
 end
 
 local function same(a, b)
@@ -81,43 +80,36 @@ end
 
 -- The controller has taken the change when it answers; the broker that is asked next may learn of it a moment later.
 local function set_configs(topic, texts)
-  local done, message, code = core.set_configs(topic, texts)
-  if not done then return nil, message, code end
+  must(core.set_configs(topic, texts))
   local store = core.store_of(topic)
   local until_ms = core.patience(store)
   while core.monotonic_ms() < until_ms do
-    local described, why, what = describe(topic)
-    if not described then return nil, why, what end
-    if same(texts, (merge(described, {}, {}))) then return true end
+    if same(texts, (merge(describe(topic), {}, {}))) then return end
     core.idle(store, 20)
   end
-  return true
 end
 
 -- Kafka is given all configs of a topic at once, so what is there is read first: a change by somebody else in between is lost. `dry`: the
 -- cluster says whether it would do it.
 local function change(topic, set, reset, partitions, dry)
-  local described, message, code = describe(topic)
-  local count = 0
-  if described and partitions then count, message, code = topic:partitions() end
-  if not described or not count then return nil, message, code end
-  if partitions and partitions < count then return refuse_growth(topic, count, partitions) end
+  local described = describe(topic)
+  local count = partitions and must(topic:partitions())
+  if partitions and partitions < count then refuse_growth(topic, count, partitions) end
   local texts, differs = merge(described, set, reset)
-  local done = true
-  if differs then done, message, code = (dry and core.set_configs or set_configs)(topic, texts, dry) end
-  if not done or not partitions or partitions == count then return done, message, code end
+  if differs and dry then must(core.set_configs(topic, texts, dry)) end
+  if differs and not dry then set_configs(topic, texts) end
+  if partitions == count then return true end
   return (dry and grow_topic or topics.grow)(topic, partitions, dry)
 end
 
 --- Gives a topic more partitions, and waits until they can be used.
 function topics.grow(topic, partitions)
-  local done, message, code = grow_topic(topic, partitions)
-  if not done then return nil, message, code end
+  grow_topic(topic, partitions)
   local until_ms = core.patience(core.store_of(topic))
   while true do
     local last, why, what = core.bounds(topic, partitions - 1)
     if last then return topic:partitions() and true end
-    if what ~= "unknown_partition" or core.monotonic_ms() >= until_ms then return nil, why, what end
+    if what ~= "unknown_partition" or core.monotonic_ms() >= until_ms then fail(what, why) end
     core.idle(core.store_of(topic), 50)
   end
 end
@@ -136,37 +128,31 @@ function topics.alter(topic, config, names)
   local set, partitions, replication = configs.take("alter", config)
   if replication then error("config 'replication': it can be set only when the topic is created", 2) end
   local reset = configs.names("alter", names)
-  if #reset > 0 then
-    local described, message, code = describe(topic)
-    if not described then return nil, message, code end
-    check_names(described, set, reset)
-  end
-  local done, message, code = change(topic, set, reset, partitions)
+  if #reset > 0 then check_names(describe(topic), set, reset) end
+  change(topic, set, reset, partitions)
   for _, name in ipairs(reset) do
     if name == "partitioner" then set.partitioner = "murmur2" end
   end
-  if done and set.partitioner then set_partitioner(topic, set.partitioner) end
-  return done, message, code
+  if set.partitioner then set_partitioner(topic, set.partitioner) end
+  return true
 end
 
 -- ------------------------------------------------------------------------------------------------------------------------------- opening
 
---- How many replicas a topic that is there has, if these are as many as are wanted, or more; nil, message, code.
+--- How many replicas a topic that is there has, if these are as many as are wanted, or more.
 function topics.replicas(topic, wanted)
-  local has, message, code = core.replicas(topic)
-  if not has or has >= wanted then return has, message, code end
-  return nil, ("topic '%s' has %d replica%s, not %d: change that with kafka-reassign-partitions"):format(
-    core.name(topic), has, has == 1 and "" or "s", wanted), "policy"
+  local has = must(core.replicas(topic))
+  if has >= wanted then return has end
+  fail("policy", "topic '%s' has %d replica%s, not %d: change that with kafka-reassign-partitions",
+    core.name(topic), has, has == 1 and "" or "s", wanted)
 end
 
---- Whether store:topic(name, config), for a topic that is there with `reset` as alter has it, would be done; nothing is. true | nil,
---- message, code; mistakes are raised.
+--- Whether store:topic(name, config), for a topic that is there with `reset` as alter has it, would be done; nothing is.
 function topics.check(store, name, config, reset)
   local set, partitions, replication = configs.read(config)
   local topic, message, code = core.topic_of(store, name)
   if code == "unknown_topic" then return create_topic(store, name, set, partitions, replication, true) end
-  if not topic then return nil, message, code end
-  return change(topic, set, reset or {}, partitions, true)
+  return change(must(topic, message, code), set, reset or {}, partitions, true)
 end
 
 -- A leader is listed before it accepts records, and one that rejects a producer's first batch may
@@ -177,35 +163,30 @@ local function await_leaders(topic)
 end
 
 local function create(store, name, set, partitions, replication)
-  local made, message, code = create_topic(store, name, set, partitions, replication)
-  if not made and code ~= "exists" then return nil, message, code end
-  local topic
-  topic, message, code = core.topic_of(store, name, "fresh")
-  if topic then await_leaders(topic) end
-  return topic, message, code, made
+  local made = errors.unless("exists", create_topic, store, name, set, partitions, replication)
+  local topic = must(core.topic_of(store, name, "fresh"))
+  await_leaders(topic)
+  return topic, made
 end
 
 --- store:topic(name [, config]); described in sediment/types.lua.
 function topics.open(store, name, config)
   objects.store(store, "topic")
   objects.topic_name("topic", name)
-  local topic, message, code, made
   if config == nil then
-    topic, message, code = core.topic_of(store, name)
+    local topic, message, code = core.topic_of(store, name)
     if code == "unknown_topic" then message = message .. remedy "no_topic" end
-    return topic, message, code
+    return must(topic, message, code)
   end
   local set, partitions, replication = configs.take("topic", config)
-  topic, message, code, made = core.topic_of(store, name, "quick")
-  if code == "unknown_topic" then topic, message, code, made = create(store, name, set, partitions, replication) end
-  if not topic then return nil, message, code end
+  local topic, made = errors.unless("unknown_topic", core.topic_of, store, name, "quick"), false
+  if not topic then topic, made = create(store, name, set, partitions, replication) end
   if set.partitioner then set_partitioner(topic, set.partitioner) end
   set.partitioner = nil
   if made then return topic end
-  local done = true
-  if replication then done, message, code = topics.replicas(topic, replication) end
-  if done and (partitions or next(set)) then done, message, code = change(topic, set, {}, partitions) end
-  return done and topic, message, code
+  if replication then topics.replicas(topic, replication) end
+  if partitions or next(set) then change(topic, set, {}, partitions) end
+  return topic
 end
 
 local delete_topic = core.store.delete_topic
@@ -214,8 +195,7 @@ local delete_topic = core.store.delete_topic
 function topics.delete(store, name, options)
   objects.store(store, "delete_topic")
   objects.topic_name("delete_topic", name)
-  local done, message, code = check.relay_to(2, "delete_topic", pcall(delete_topic, store, name, options))
-  if not done then return nil, message, code end
+  must(check.relay_to(2, "delete_topic", pcall(delete_topic, store, name, options)))
   Feed.tell_deleted(store, name)
   return true
 end
@@ -231,12 +211,12 @@ function topics.wait(topic, offset, timeout_ms, p)
   if not check.whole(offset) then check.refuse("wait", 1, "offset: an integer expected, got " .. check.shown(offset), 1) end
   check.timeout("wait", 2, timeout_ms, 2)
   p = objects.partition("wait", 3, p)
-  if p < 0 then return nil, ("there is no partition %.0f"):format(p), "unknown_partition" end
+  if p < 0 then fail("unknown_partition", "there is no partition %.0f", p) end
   local store = core.store_of(topic)
   local until_ms = timeout_ms and core.monotonic_ms() + timeout_ms
   while true do
     local start, log_end, code = core.bounds(topic, p)
-    if not start then return nil, log_end, code end
+    must(start, log_end, code)
     if log_end > offset then return log_end end
     local left = until_ms and until_ms - core.monotonic_ms() or LOOK_MS
     if left <= 0 then return nil end
@@ -247,12 +227,10 @@ end
 -- ------------------------------------------------------------------------------------------------------------------------------ numbers
 
 local function stats_of(topic)
-  local count, message, code = topic:partitions()
-  if not count then return nil, message, code end
   local partitions = {}
-  for p = 0, count - 1 do
+  for p = 0, must(topic:partitions()) - 1 do
     local start, log_end, what = core.bounds(topic, p)
-    if not start then return nil, log_end, what end
+    must(start, log_end, what)
     partitions[p] = { log_start_offset = start, log_end_offset = log_end }
   end
   return { partitions = partitions }
@@ -267,13 +245,9 @@ end
 --- store:stats()
 function topics.all_stats(store)
   objects.store(store, "stats")
-  local names, message, code = store:topics()
-  if not names then return nil, message, code end
   local all = {}
-  for _, name in ipairs(names) do
-    local topic, why, what = core.topic_of(store, name)
-    if topic then all[name], why, what = stats_of(topic) end
-    if not all[name] and what ~= "unknown_topic" then return nil, why, what end
+  for _, name in ipairs(must(store:topics())) do
+    all[name] = errors.unless("unknown_topic", function() return stats_of(must(core.topic_of(store, name))) end)
   end
   return { topics = all }
 end

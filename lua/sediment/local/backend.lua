@@ -10,6 +10,7 @@ local claims = require "sediment.consumer.claims"
 local consumer = require "sediment.consumer.class"
 local formatted = require "sediment.consumer.formatted"
 local consumer_options = require "sediment.consumer.options"
+local errors = require "sediment.base.errors"
 local group = lazy.require "sediment.local.group"
 local groups = lazy.require "sediment.local.groups"
 local offsets = lazy.require "sediment.local.offsets"
@@ -21,6 +22,8 @@ local Schedule = require "sediment.local.schedule"
 local Share = require "sediment.local.share"
 local waits = require "sediment.local.waits"
 
+local fail, must = errors.fail, errors.must
+
 local Backend = {}
 Backend.__index = Backend
 
@@ -30,7 +33,7 @@ local SLICE, LONE_SLICE = 50, 500                        -- milliseconds between
 local IS_QUEUE = "group '%s' belongs to a queue; use store:queue, or choose another group"
 
 -- Local calls need no deadline.
-function Backend:call(_, _, f, ...) return f(self, ...) end
+function Backend:call(_, _, f, ...) return errors.catch(f, self, ...) end
 
 -- ------------------------------------------------------------------------------------------------------------------------------ shares
 
@@ -58,8 +61,7 @@ end
 -- All partitions of all topics, for one without a group.
 local function everything(self)
   for _, topic in ipairs(self.topics) do
-    local count, message, code = Share.count_of(self, topic)
-    if not count then return nil, message, code end
+    local count = Share.count_of(self, topic)
     self.fresh = self.fresh or self.counts[topic] ~= count
     self.counts[topic] = count
   end
@@ -77,9 +79,7 @@ end
 -- Takes over what has changed in the group or in the topics.
 function Backend:refresh()
   if not self.member then return everything(self) end
-  local changed, message, code = self.member:refresh()
-  if changed == nil then return nil, message, code end
-  if changed or self.fresh then
+  if self.member:refresh() or self.fresh then
     self.fresh, self.counts = false, self.member.counts
     reshare(self, self.member.assignment)
   end
@@ -168,23 +168,20 @@ local function missing(self)
   end
 end
 
+-- It returns the failure of a share, which must not take back what the others have skipped.
 local function poll(self, max, timeout_ms, one_share)
   local until_ms = timeout_ms > 0 and core.monotonic_ms() + timeout_ms
   while true do
-    if self.closed or self.life.closed then return nil, "the consumer was closed during the poll", "closed" end
-    local done, message, code = self:refresh()
-    if not done then return nil, message, code end
+    if self.closed or self.life.closed then fail("closed", "the consumer was closed during the poll") end
+    self:refresh()
     claims.settle(self.life, self)
-    local list
-    list, message, code = fetch(self, max, one_share)
+    local list, message, code = fetch(self, max, one_share)
     if not list or #list > 0 then return list, message, code end
     local name = missing(self)
     if name then return nil, "there is no topic '" .. name .. "' (any more)", "unknown_topic" end
     local left = until_ms and until_ms - core.monotonic_ms() or 0
     if left <= 0 then return list end
-    done, message, code = wait(self, left)
-    if done == nil then return nil, message, code end
-    if done == "over" and not (self.closed or self.life.closed) then return list end
+    if must(wait(self, left)) == "over" and not (self.closed or self.life.closed) then return list end
   end
 end
 
@@ -222,16 +219,18 @@ local function finish(self, witnesses, ok, ...)
   return ...
 end
 
-local function read(self, ...) return finish(self, claims.begin(self.life, self), pcall(poll, self, ...)) end
+local function read_once(self, ...) return finish(self, claims.begin(self.life, self), pcall(poll, self, ...)) end
 
-function Backend:poll(max, timeout_ms) return remote.call(self.store, read, self, max, timeout_ms) end
+local function read(self, max, timeout_ms, one_share) return must(remote.call(self.store, read_once, self, max, timeout_ms, one_share)) end
+
+function Backend:poll(max, timeout_ms) return read(self, max, timeout_ms) end
 
 function Backend:read_into(buffer) self.buffer = buffer end
 
 -- One record, and a lease for those that follow it. If there is none to be had, the next call reads ahead instead.
 local function read_and_lease(self, max, timeout_ms)
-  local list, message, code = remote.call(self.store, read, self, 1, timeout_ms, true)
-  if not list or not list[1] then return list, message, code end
+  local list = read(self, 1, timeout_ms, true)
+  if not list[1] then return list end
   local share = self.by_topic[list[1].topic][list[1].partition]
   list.lease = share.reader and core.lease(share.reader, max - 1, share.floor)
   self.lacks_lease = not list.lease
@@ -246,8 +245,8 @@ function Backend:count_leased(count) self.last_count, self.turn = self.last_coun
 function Backend:read_ahead(max, timeout_ms, leases)
   if leases and max > 1 and not self.lacks_lease then return read_and_lease(self, max, timeout_ms) end
   self.lacks_lease = false
-  local list, message, code = remote.call(self.store, read, self, max, timeout_ms, true)
-  if not list or not list[2] then return list, message, code end
+  local list = read(self, max, timeout_ms, true)
+  if not list[2] then return list end
   local share = self.by_topic[list[1].topic][list[1].partition]
   share.position, share.ahead, share.ahead_end = list[1].offset, list, list[#list].offset + 1
   self.schedule:wake(share)               -- The records may be taken back.
@@ -288,36 +287,28 @@ function Backend:place(topic, p)
   local share = share_of(self, topic, p)
   if share then return touch(self, share) end
   local count = self.counts[topic]
-  if not count then return nil, ("the consumer does not read topic %s"):format(check.shown(topic)), "unknown_topic" end
+  if not count then fail("unknown_topic", "the consumer does not read topic %s", check.shown(topic)) end
   if p >= count or p < 0 then
-    return nil, ("topic '%s' has no partition %.0f; it has %d, counted from 0"):format(topic, p, count), "unknown_partition"
+    fail("unknown_partition", "topic '%s' has no partition %.0f; it has %d, counted from 0", topic, p, count)
   end
-  return nil, ("group '%s': partition %s-%.0f is not assigned to this consumer; " ..
-    "call poll() to refresh the assignment"):format(self.group, topic, p), "fenced"
+  fail("fenced", "group '%s': partition %s-%.0f is not assigned to this consumer; call poll() to refresh the assignment", self.group, topic, p)
 end
 
 -- Completes a list of commits: by which number each partition is this consumer's, and of which topic it is.
 local function number(self, list)
   for _, c in ipairs(list) do
-    local share, topic, message, code
-    share, message, code = self:place(c.topic, c.partition)
-    if share then topic, message, code = Share.topic_of(self, c.topic) end
-    if not topic then return nil, message, code end
-    c.number, c.topic_id = share.number, core.topic_id(topic)
+    local share = self:place(c.topic, c.partition)
+    c.number, c.topic_id = share.number, core.topic_id(Share.topic_of(self, c.topic))
     -- A job that has begun below the purge floor has nothing more to miss there when it resumes.
     if self.on_missed and (share.accepted or -1) >= c.offset then c.purge_floor = share.accepted end
     if share.topic_id and share.topic_id ~= c.topic_id then
-      return nil, ("topic '%s' was deleted and recreated; poll again"):format(c.topic), "unknown_topic"
+      fail("unknown_topic", "topic '%s' was deleted and recreated; poll again", c.topic)
     end
   end
-  return true
+  return list
 end
 
-function Backend:prepare_commit(list)
-  list = list or self:moved()
-  local done, message, code = number(self, list)
-  return done and list, message, code
-end
+function Backend:prepare_commit(list) return number(self, list or self:moved()) end
 
 function Backend:note_commit(list)
   for _, c in ipairs(list) do
@@ -328,21 +319,18 @@ end
 
 function Backend:commit(given, sync)
   claims.override(self.life, self)
-  local list, message, code = self:prepare_commit(given)
-  if not list then return nil, message, code end
+  local list = self:prepare_commit(given)
   if #list == 0 and not sync then return true end
-  local done
-  done, message, code = self.member:while_owned(list, function() return self.commits:put(list) end)
-  if done and sync then done, message, code = self.commits:flush() end
-  if not done then return nil, message, code end
+  self.member:while_owned(list, function() return self.commits:put(list) end)
+  if sync then self.commits:flush() end
   if not self.life.closed then self:note_commit(list) end
   return true
 end
 
 function Backend:committed(topic, p)
-  local handle = Share.topic_of(self, topic)
-  local found, message, code = self.commits:get(topic, p, handle and core.topic_id(handle))
-  if not found then return nil, message, code end
+  local handle = errors.catch(Share.topic_of, self, topic)
+  local found = self.commits:get(topic, p, handle and core.topic_id(handle))
+  if not found then return nil end
   return found.offset, found.metadata
 end
 
@@ -353,23 +341,16 @@ Backend.topic = Share.topic_of
 function Backend:assigned() return self.shares end
 
 function Backend:position(share)
-  local done, message, code = Share.locate(self, share)
-  if not done then return nil, message, code end
+  Share.locate(self, share)
   return share.position
 end
 
-function Backend:bounds(share)
-  local topic, message, code = self:topic(share.topic)
-  if not topic then return nil, message, code end
-  return core.bounds(topic, share.partition)
-end
+function Backend:bounds(share) return Share.bounds(self:topic(share.topic), share.partition) end
 
 function Backend:seek(share, offset)
   claims.override(self.life, self)
-  local topic, message, code = self:topic(share.topic)
-  if not topic then return nil, message, code end
-  local start, log_end, floor = core.bounds(topic, share.partition)
-  if not start then return nil, log_end, floor end
+  local topic = self:topic(share.topic)
+  local _, _, floor = Share.bounds(topic, share.partition)
   share.topic_id = core.topic_id(topic)
   self.schedule:wake(share)
   return Share.stand(share, offset, floor)
@@ -388,30 +369,22 @@ function Backend:close()
   self.scheduler:notify()
   for _, share in ipairs(self.shares) do Share.drop_reader(share) end
   if not self.member or self.life.closed then return true end
-  local done, message, code = self.member:leave()
-  if not done then return nil, message, code end
-  return true
+  return self.member:leave()
 end
 
 -- Where "latest" is for a group is decided once, when it begins: it is committed at once, or the next owner of a partition would find a
 -- later end.
 local function begin(self)
-  local done, message, code = self:refresh()
-  if not done or self.reset ~= "latest" then return done, message, code end
-  for _, share in ipairs(self.shares) do
-    done, message, code = Share.locate(self, share)
-    if not done and code ~= "resync" then return nil, message, code end
-  end
-  done, message, code = self:commit()
-  return done or code == "fenced" or nil, message, code
+  self:refresh()
+  if self.reset ~= "latest" then return end
+  for _, share in ipairs(self.shares) do errors.unless("resync", Share.locate, self, share) end
+  errors.unless("fenced", self.commit, self)
 end
 
 -- A queue's commits only follow its cursors, so a consumer would skip its unfinished tasks and let retention delete its backlog.
 local function on_joined(self, members)
-  local all, message, code = self.commits:all()
-  if not all then return nil, message, code end
-  if queue_commit.topics(all)[1] or group.has_subscriber(members, false) then return nil, IS_QUEUE:format(self.group), "exists" end
-  return self.commits:note_empty(false)
+  if queue_commit.topics(self.commits:all())[1] or group.has_subscriber(members, false) then fail("exists", IS_QUEUE, self.group) end
+  self.commits:note_empty(false)
 end
 
 -- store:consumer{...}; described in sediment/types.lua.
@@ -429,30 +402,22 @@ local function open(store, options)
     fresh = true,                         -- the member's assignment is not taken over yet
     scheduler = Scheduler.of(core.life(store)),
   }, Backend)
-  for _, name in ipairs(given.topics) do
-    local topic, message, code = Share.topic_of(self, name)
-    if not topic then return nil, message, code end
-  end
+  for _, name in ipairs(given.topics) do Share.topic_of(self, name) end
   if not self.group then
     everything(self)
     return consumer.new(formatted.attach(self, given))
   end
   groups.expire_now_and_then(store)
   self.commits = offsets.of_group(store, self.group)
-  local message, code
-  self.member, message, code = group.join(store, self.group, given.topics, {
+  self.member = group.join(store, self.group, given.topics, {
     count_of = function(name) return Share.count_of(self, name) end,
     joined = function(members) return on_joined(self, members) end,
     emptied = function() return self.commits:note_empty(true) end,
   })
-  if not self.member then return nil, message, code end
   -- The first commit would sync, perhaps in a call that yields, and with the group locked.
   if self.life.scheduler then self.commits:prepare() end
-  local done
-  done, message, code = begin(self)
-  if done then return consumer.new(formatted.attach(self, given)) end
-  self:close()
-  return nil, message, code
+  errors.undo_on_failure(function() errors.catch(self.close, self) end, begin, self)
+  return consumer.new(formatted.attach(self, given))
 end
 
 return { open = open }

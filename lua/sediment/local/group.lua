@@ -7,6 +7,9 @@
 -- number that it has now, else it is refused (`fenced`): the new owner has begun where the last commit was. So what was delivered and not
 -- committed is delivered again, and never is a newer commit overwritten by an older member's.
 local core = require "sediment.core"
+local errors = require "sediment.base.errors"
+
+local fail, must = errors.fail, errors.must
 
 local group = { MOST = 1024 }              -- members
 
@@ -152,8 +155,7 @@ Member.__index = Member
 
 local function under_lock(self, f)
   local roster = self.roster
-  local done, message, code = roster:lock()
-  if not done then return nil, message, code end
+  must(roster:lock())
   local ok, a, b, c = pcall(f, self, roster)
   if not core.life(self.store).closed then roster:unlock() end
   if not ok then error(a, 0) end
@@ -164,9 +166,8 @@ end
 local function living(self, roster, members)
   local out = {}
   for _, m in ipairs(members) do
-    local alive, message, code = m.id == self.id, nil, nil
-    if not alive and m.slot ~= self.slot then alive, message, code = roster:is_alive(m.slot) end
-    if alive == nil then return nil, message, code end
+    local alive = m.id == self.id
+    if not alive and m.slot ~= self.slot then alive = must(roster:is_alive(m.slot)) end
     if alive then out[#out + 1] = m end
   end
   return out
@@ -181,15 +182,13 @@ end
 -- Takes a slot that nobody has.
 local function join(self, roster, members)
   for slot = 0, group.MOST - 1 do
-    local mine, message, code = roster:claim(slot)
-    if mine == nil then return nil, message, code end
-    if mine then
+    if must(roster:claim(slot)) then
       self.slot = slot
       members[#members + 1] = { slot = slot, id = self.id, topics = self.topics }
-      return true
+      return
     end
   end
-  return nil, ("consumer group '%s' has reached the limit of %d members"):format(self.name, group.MOST), "busy"
+  fail("busy", "consumer group '%s' has reached the limit of %d members", self.name, group.MOST)
 end
 
 -- What this one has of a division: { topic = { [p] = number } }.
@@ -206,59 +205,48 @@ local function own(self, topics)
   return out
 end
 
+-- The file's text and its token.
+local function read(roster)
+  local text, token, code = roster:read()
+  return must(text, token, code), token
+end
+
 local function write_if_changed(self, roster, text, members, topics)
-  local changed, token, message, code = encode(self.name, members, topics), self.token, nil, nil
-  if changed ~= text then token, message, code = roster:write(changed) end
-  if not token then return nil, message, code end
-  self.token, self.members, self.all = token, members, topics
-  return true
+  local changed = encode(self.name, members, topics)
+  if changed ~= text then self.token = must(roster:write(changed)) end
+  self.members, self.all = members, topics
 end
 
 local function count_partitions(self, members)
-  local counts, message, code = {}, nil, nil
+  local counts = {}
   for _, m in ipairs(members) do
-    for _, topic in ipairs(m.topics) do
-      if not counts[topic] then counts[topic], message, code = self.count_of(topic) end
-      if not counts[topic] then return nil, message, code end
-    end
+    for _, topic in ipairs(m.topics) do counts[topic] = counts[topic] or self.count_of(topic) end
   end
   return counts
 end
 
 local function take_part(self, roster)
-  local text, token, why = roster:read()
-  if not text then return nil, token, why end
-  self.token = token
+  local text
+  text, self.token = read(roster)
   local members, before = decode(self.name, text)
   if not find(members, self.id) then self.slot = nil end         -- of another file, which is gone
-  local alive, message, code = living(self, roster, members)
-  if not alive then return nil, message, code end
+  local alive = living(self, roster, members)
   if not find(alive, self.id) then
-    local done
-    done, message, code = join(self, roster, alive)
-    if done then done, message, code = self.hooks.joined(alive) end
-    if not done then return nil, message, code end
+    join(self, roster, alive)
+    self.hooks.joined(alive)
   end
-  local counts
-  counts, message, code = count_partitions(self, alive)
-  if not counts then return nil, message, code end
+  local counts = count_partitions(self, alive)
   local topics = divide(alive, before, function(topic) return counts[topic] end)
-  local done
-  done, message, code = write_if_changed(self, roster, text, alive, topics)
-  if not done then return nil, message, code end
+  write_if_changed(self, roster, text, alive, topics)
   self.counts, self.assignment = counts, own(self, topics)
   return true
 end
 
 -- Whether all is as this one knows it: the text, the others' lives, how many partitions there are.
 local function is_current(self)
-  local token, message, code = self.roster:token()
-  if not token then return nil, message, code end
-  if token ~= self.token then return false end
+  if must(self.roster:token()) ~= self.token then return false end
   for _, m in ipairs(self.members) do
-    local alive = true
-    if m.id ~= self.id then alive, message, code = self.roster:is_alive(m.slot) end
-    if not alive then return alive, message, code end
+    if m.id ~= self.id and not must(self.roster:is_alive(m.slot)) then return false end
   end
   for topic, count in pairs(self.counts) do
     if self.count_of(topic) ~= count then return false end
@@ -267,20 +255,15 @@ local function is_current(self)
 end
 
 --- Joins a group as one more member that wants these topics. `hooks`: count_of(topic) tells how many partitions a topic has, 0 when it is
---- missing; joined(members) and emptied() run under the group's lock when this one has come, and when it goes and nobody is left, and
---- answer true, or nil, message, code.
+--- missing; joined(members) and emptied() run under the group's lock when this one has come, and when it goes and nobody is left.
 function group.join(store, name, topics, hooks)
-  local roster, message, code = core.roster(store, name)
-  if not roster then return nil, message, code end
+  local roster = must(core.roster(store, name))
   local self = setmetatable({
     store = store, roster = roster, name = name, topics = topics, hooks = hooks, count_of = hooks.count_of, id = core.random_id(),
     members = {}, counts = {}, assignment = {},
   }, Member)
-  local done
-  done, message, code = under_lock(self, take_part)
-  if done then return self end
-  roster:close()
-  return nil, message, code
+  errors.undo_on_failure(function() roster:close() end, under_lock, self, take_part)
+  return self
 end
 
 --- Whether one of the members is a consumer; with `false`, whether one is a queue's worker, which subscribes to nothing.
@@ -294,9 +277,7 @@ end
 --- Looks whether anything has changed, and has `assignment`, { topic = { [p] = number } }, tell what is. True if it looked anew, false if
 --- nothing has.
 function Member:refresh()
-  local current, message, code = is_current(self)
-  if current == nil then return nil, message, code end
-  if current then return false end
+  if is_current(self) then return false end
   return under_lock(self, take_part)
 end
 
@@ -312,26 +293,18 @@ end
 
 -- What is this one's as of now; under the lock.
 local function owned_now(self, roster)
-  local token, message, code = roster:token()
-  if not token then return nil, message, code end
-  if token == self.token then return self.assignment end
-  local text
-  text, message, code = roster:read()
-  if not text then return nil, message, code end
-  local members, topics = decode(self.name, text)
+  if must(roster:token()) == self.token then return self.assignment end
+  local members, topics = decode(self.name, (read(roster)))
   return find(members, self.id) and own(self, topics) or {}
 end
 
---- Calls write() while nothing changes hands, if the partitions of the list, of { topic=, partition=, number= }, are this one's; else nil,
---- message, `fenced`.
+--- Calls write() while nothing changes hands, if the partitions of the list, of { topic=, partition=, number= }, are this one's; else it
+--- fails with `fenced`.
 function Member:while_owned(list, write)
   return under_lock(self, function(_, roster)
-    local assignment, message, code = owned_now(self, roster)
-    if not assignment then return nil, message, code end
-    local lost = foreign(assignment, list)
+    local lost = foreign(owned_now(self, roster), list)
     if not lost then return write() end
-    message = "group '%s': %s was reassigned to another member; call poll() to refresh the assignment"
-    return nil, message:format(self.name, lost), "fenced"
+    fail("fenced", "group '%s': %s was reassigned to another member; call poll() to refresh the assignment", self.name, lost)
   end)
 end
 
@@ -342,63 +315,48 @@ local function count_owners(owners)
 end
 
 local function say_good_bye(self, roster)
-  local text, token, code = roster:read()
-  if not text then return nil, token, code end
+  local text = read(roster)
   local members, before = decode(self.name, text)
   local at = find(members, self.id)
   if at then table.remove(members, at) end
-  local alive, message
-  alive, message, code = living(self, roster, members)
-  if not alive then return nil, message, code end
+  local alive = living(self, roster, members)
   if #alive == 0 then
-    local done
-    done, message, code = self.hooks.emptied()
-    if done then return roster:remove() end
-    return nil, message, code
+    self.hooks.emptied()
+    return must(roster:remove())
   end
   local topics = divide(alive, before, function(topic) return self.counts[topic] or count_owners(before[topic]) end)
-  return write_if_changed(self, roster, text, alive, topics)
+  write_if_changed(self, roster, text, alive, topics)
 end
 
 --- Leaves.
 function Member:leave()
   if self.left then return true end
   self.left = true
-  local done, message, code = under_lock(self, say_good_bye)
-  self.roster:close()
-  if not done then return nil, message, code end
+  errors.with_cleanup(function() self.roster:close() end, under_lock, self, say_good_bye)
   return true
 end
 
 -- How many live, under the lock: by what is written, or, where that is nothing, by all slots that somebody may hold.
 local function count_living(self, roster)
-  local text, token, code = roster:read()
-  if not text then return nil, token, code end
-  local members = decode(self.name, text)
-  if #members == 0 then return core.roster_probe(self.store, self.name, 0, group.MOST - 1) end
-  local list, message
-  list, message, code = living(self, roster, members)
-  if not list then return nil, message, code end
-  return #list
+  local members = decode(self.name, (read(roster)))
+  if #members == 0 then return must(core.roster_probe(self.store, self.name, 0, group.MOST - 1)) end
+  return #living(self, roster, members)
 end
 
---- Calls f(members), their number, while nobody can join, leave or commit; what it answers. nil, message, code.
+--- Calls f(members), their number, while nobody can join, leave or commit; what it answers.
 function group.alone(store, name, f)
-  local roster, message, code = core.roster(store, name)
-  if not roster then return nil, message, code end
-  local done
-  done, message, code = under_lock({ store = store, roster = roster, name = name }, function(self)
-    local count, why, what = count_living(self, roster)
-    if not count then return nil, why, what end
-    local a, b, c = f(count)
-    if count == 0 then roster:remove() end
-    return a, b, c
+  local roster = must(core.roster(store, name))
+  local function close() roster:close() end
+  return errors.with_cleanup(close, under_lock, { store = store, roster = roster, name = name }, function(self)
+    local count = count_living(self, roster)
+    local function remove_if_empty()
+      if count == 0 then roster:remove() end
+    end
+    return errors.with_cleanup(remove_if_empty, f, count)
   end)
-  roster:close()
-  return done, message, code
 end
 
---- How many members of a group live. nil, message, code.
+--- How many members of a group live.
 function group.members(store, name) return group.alone(store, name, function(count) return count end) end
 
 return group

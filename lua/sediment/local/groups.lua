@@ -7,10 +7,13 @@ local lazy = require "sediment.base.lazy"
 
 local core = require "sediment.core"
 local check = require "sediment.base.check"
+local errors = require "sediment.base.errors"
 local group = lazy.require "sediment.local.group"
 local job_status = lazy.require "sediment.local.job_status"
 local offsets = lazy.require "sediment.local.offsets"
 local retention_groups = require "sediment.topic.retention_groups"
+
+local fail, must = errors.fail, errors.must
 
 local groups = {}
 
@@ -24,7 +27,7 @@ local function is_valid(store, name, commit, ids)
   if not core.check_topic_name(name) then return false end
   if ids[name] == nil then
     local topic, message, code = core.peek_topic(store, name)
-    if not topic and code ~= "unknown_topic" then return nil, message, code end
+    if code ~= "unknown_topic" then must(topic, message, code) end
     ids[name] = topic and core.topic_id(topic) or false
   end
   return ids[name] and (not commit.topic_id or commit.topic_id == ids[name])
@@ -32,17 +35,12 @@ end
 
 --- The groups with the commits that count, and those that do not beside them: { name = { topics=, stale=, empty_since= } }.
 function groups.look(store, only)
-  local found, message, code = offsets.all(store, only)
-  if not found then return nil, message, code end
-  local ids = {}
+  local found, ids = offsets.all(store, only), {}
   for _, g in pairs(found) do
     local topics, stale = {}, {}
     for name, partitions in pairs(g.topics) do
       for p, commit in pairs(partitions) do
-        local valid
-        valid, message, code = is_valid(store, name, commit, ids)
-        if valid == nil then return nil, message, code end
-        local into = valid and topics or stale
+        local into = is_valid(store, name, commit, ids) and topics or stale
         into[name] = into[name] or {}
         into[name][p] = commit
       end
@@ -55,18 +53,16 @@ end
 --- store:groups() -> {names}; described in sediment/types.lua.
 function groups.names(store)
   check.store(store, "groups")
-  local found, message, code = groups.look(store)
-  if not found then return nil, message, code end
   local list = {}
-  for name, g in pairs(found) do
+  for name, g in pairs(groups.look(store)) do
     if next(g.topics) then list[#list + 1] = name end
   end
   table.sort(list)
   return list
 end
 
---- The failure for a group without members and commits.
-function groups.not_found(name) return nil, ("there is no consumer group %s"):format(check.shown(name)), "not_found" end
+--- Raises the failure for a group without members and commits.
+function groups.not_found(name) fail("not_found", "there is no consumer group %s", check.shown(name)) end
 
 local function check_name(method, name)
   if type(name) ~= "string" then error(("bad argument #1 to '%s' (group: string expected, got %s)"):format(method, type(name)), 3) end
@@ -77,11 +73,9 @@ function groups.describe(store, name)
   check.store(store, "group")
   check_name("group", name)
   if #name > NAME_MAX then return groups.not_found(name) end
-  local found, message, code = groups.look(store, name)
-  if not found then return nil, message, code end
-  local members
-  members, message, code = group.members(store, name)
-  if not members and code ~= "readonly" then return nil, message, code end
+  local found = groups.look(store, name)
+  local members, message, code = errors.catch(group.members, store, name)
+  if code ~= "readonly" then must(members, message, code) end
   local commits = found[name] and found[name].topics or {}
   if (members or 0) == 0 and not next(commits) then return groups.not_found(name) end
   for _, partitions in pairs(commits) do
@@ -97,20 +91,12 @@ function groups.delete(store, name, delete_more)
   if #name > NAME_MAX then return groups.not_found(name) end
   return group.alone(store, name, function(members)
     if members > 0 then
-      return nil, ("consumer group '%s' has %d member%s; close them before deleting the group"):format(name, members,
-        members == 1 and "" or "s"), "busy"
+      fail("busy", "consumer group '%s' has %d member%s; close them before deleting the group", name, members, members == 1 and "" or "s")
     end
     local commits = offsets.of_group(store, name)
-    local all, message, code = commits:all()
-    if not all then return nil, message, code end
-    local more, removed
-    more, message, code = delete_more()
-    if not more then return nil, message, code end
-    removed, message, code = core.checkpoint_remove(store, name)
-    if not removed then return nil, message, code end
-    local had_status
-    had_status, message, code = job_status.delete(store, name)
-    if had_status == nil then return nil, message, code end
+    local all, more = commits:all(), delete_more()
+    local removed = must(core.checkpoint_remove(store, name))
+    local had_status = must(job_status.delete(store, name))
     if not next(all) and removed + more == 0 and not had_status then return groups.not_found(name) end
     return commits:forget()
   end)
@@ -128,24 +114,23 @@ end
 
 -- Of a group without members, while nobody can join it: what was seen before that may have changed since. How many offsets went.
 local function expire_commits(commits, now, keep_ms)
-  local all, message, code = commits:all()
-  if not all then return nil, message, code end
+  local all = commits:all()
   if not next(all) then
-    local done
-    done, message, code = commits:forget()              -- what is left is the group's own record
-    return done and 0, message, code
+    commits:forget()                                    -- what is left is the group's own record
+    return 0
   end
   if offsets.has_permanent(all) then return 0 end
-  local since
-  since, message, code = commits:empty_since()
-  if message then return nil, message, code end
-  for _, partitions in pairs(all) do                    -- The clock may have stepped back before the group became empty.
-    for _, commit in pairs(partitions) do since = since and math.max(since, commit.timestamp) end
+  local since = commits:empty_since()
+  if not since then
+    commits:note_empty(true, now)
+    return 0
   end
-  local is_due, done = since and since + keep_ms <= now, true
-  if not since then done, message, code = commits:note_empty(true, now)
-  elseif is_due then done, message, code = commits:forget() end
-  return done and (is_due and count(all) or 0), message, code
+  for _, partitions in pairs(all) do                    -- The clock may have stepped back before the group became empty.
+    for _, commit in pairs(partitions) do since = math.max(since, commit.timestamp) end
+  end
+  if since + keep_ms > now then return 0 end
+  commits:forget()
+  return count(all)
 end
 
 -- Whether anything may be due, by what was seen without the group's lock: most groups have nothing, and cost nothing.
@@ -154,13 +139,13 @@ local function may_be_due(g, now, keep_ms)
   return (not g.empty_since or g.empty_since + keep_ms <= now) and not offsets.has_permanent(g.topics)
 end
 
--- Whether a topic that the group has committed to names it in retention.groups. nil, message, code.
+-- Whether a topic that the group has committed to names it in retention.groups.
 local function is_awaited(store, name, g)
   for topic_name in pairs(g.topics) do
     local topic, message, code = core.peek_topic(store, topic_name)
     local config
     if topic then config, message, code = topic:config() end
-    if not config and code ~= "unknown_topic" then return nil, message, code end
+    if code ~= "unknown_topic" then must(config, message, code) end
     if config and retention_groups.has(config, name) then return true end
   end
   return false
@@ -181,33 +166,22 @@ end
 -- How many offsets of one group went.
 local function expire_group(store, name, g, now, keep_ms)
   if offsets.is_permanent(store, name) or not may_be_due(g, now, keep_ms) then return 0 end
-  local awaited, why, what = is_awaited(store, name, g)
-  if awaited == nil then return nil, why, what end
+  local awaited = is_awaited(store, name, g)
   if awaited and not next(g.stale) then return 0 end
   return group.alone(store, name, function(members)
     if members > 0 and not next(g.stale) then return 0 end
     local commits = offsets.of_group(store, name)
-    local done, message, code = commits:forget(g.stale)
-    if not done then return nil, message, code end
-    local gone, more = count(g.stale), 0
-    if members == 0 and not awaited then more, message, code = expire_commits(commits, now, keep_ms_of(store, g, keep_ms)) end
-    return more and gone + more, message, code
+    commits:forget(g.stale)
+    if members > 0 or awaited then return count(g.stale) end
+    return count(g.stale) + expire_commits(commits, now, keep_ms_of(store, g, keep_ms))
   end)
 end
 
---- Takes back what is due at `now`: how many offsets. nil, message, code.
+--- Takes back what is due at `now`: how many offsets.
 function groups.expire(store, now)
-  local found, message, code = groups.look(store)
-  if not found then return nil, message, code end
-  local minutes, failure, failure_code = core.option(store, "offsets.retention.minutes")
-  if not minutes then return nil, failure, failure_code end
-  local keep_ms, gone = minutes * MINUTE, 0
-  for name, g in pairs(found) do
-    local n
-    n, message, code = expire_group(store, name, g, now, keep_ms)
-    if not n then return nil, message, code end
-    gone = gone + n
-  end
+  local found = groups.look(store)
+  local keep_ms, gone = must(core.option(store, "offsets.retention.minutes")) * MINUTE, 0
+  for name, g in pairs(found) do gone = gone + expire_group(store, name, g, now, keep_ms) end
   return gone
 end
 
@@ -216,14 +190,14 @@ function groups.expire_now_and_then(store)
   local now, life = core.monotonic_ms(), core.life(store)
   if life.expired_ms and now - life.expired_ms < core.option(store, "offsets.retention.check.interval.ms") then return end
   life.expired_ms = now
-  groups.expire(store, core.now(store))
+  errors.catch(groups.expire, store, core.now(store))
 end
 
 --- store:maintain, which expires offsets as well.
 function groups.maintaining(maintain)
   local function finish(store, options, report, ...)
     if not report then return report, ... end
-    local gone, message = groups.expire(store, type(options) == "table" and options.now or core.now(store))
+    local gone, message = errors.catch(groups.expire, store, type(options) == "table" and options.now or core.now(store))
     report.offsets_expired = gone or 0
     if not gone then report.failed, report.reason = report.failed + 1, message end
     return report

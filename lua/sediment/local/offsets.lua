@@ -7,9 +7,12 @@
 local check = require "sediment.base.check"
 local core = require "sediment.core"
 local bytes = require "sediment.base.bytes"
+local errors = require "sediment.base.errors"
 local open_table = require "sediment.local.table"
 local Scheduler = require "sediment.scheduler"
 local tasks = require "sediment.scheduler.tasks"
+
+local must = errors.must
 
 local offsets = {}
 
@@ -171,35 +174,26 @@ end
 
 -- Somebody may have made it as any topic is made: retention would take commits that are in use.
 local function compacted(topic)
-  local config, message, code = topic:config()
-  if not config then return nil, message, code end
-  if config["cleanup.policy"] == "compact" then return topic end
-  local done
-  done, message, code = topic:alter { cleanup_policy = "compact" }
-  return done and topic, message, code
+  if must(topic:config())["cleanup.policy"] ~= "compact" then must(topic:alter { cleanup_policy = "compact" }) end
+  return topic
 end
 
---- The topic's handle; made when it is missing if `make`. nil alone: it is missing.
+--- The topic's handle; made when it is missing if `make`. nil: it is missing.
 local function open_topic(store, make, define)
   local topic, message, code = core.store.topic(store, offsets.TOPIC)
   if topic and make then return compacted(topic) end
-  if topic or code ~= "unknown_topic" then return topic, message, code end
+  if topic or code ~= "unknown_topic" then return must(topic, message, code) end
   if not make then return nil end
   local count = core.option(store, "offsets.topic.num.partitions")
   local bytes_a_segment = core.option(store, "offsets.topic.segment.bytes")
   define = define or core.store.topic
-  return define(store, offsets.TOPIC, { partitions = count, cleanup_policy = "compact", segment_bytes = bytes_a_segment })
+  return must(define(store, offsets.TOPIC, { partitions = count, cleanup_policy = "compact", segment_bytes = bytes_a_segment }))
 end
 
 -- Records of one group, all or none of them. One alone costs no system call.
 local function append(topic, group, records)
-  local count, message, code = topic:partitions()
-  if not count then return nil, message, code end
-  local options, first = { partition = offsets.partition_of(group, count) }, records[1]
-  local offset
-  if #records == 1 then offset, message, code = topic:append(first.key, first.value, options)
-  else offset, message, code = topic:append_batch(records, options) end
-  if not offset then return nil, message, code end
+  local options, first = { partition = offsets.partition_of(group, must(topic:partitions())) }, records[1]
+  if #records == 1 then must(topic:append(first.key, first.value, options)) else must(topic:append_batch(records, options)) end
   return true
 end
 
@@ -215,16 +209,12 @@ local function kept(store)
   if life.commits then
     local done, message, code = life.commits:update()
     if done then return life.commits end
-    if code ~= "unknown_topic" then return nil, message, code end
+    if code ~= "unknown_topic" then errors.fail(code, message) end
     life.commits = nil
   end
-  local topic, message, code = open_topic(store)
-  if not topic then
-    if message then return nil, message, code end
-    return false
-  end
-  life.commits, message, code = open_table(store, offsets.TOPIC, BY_GROUP, Scheduler.blocking)
-  return life.commits, message, code
+  if not open_topic(store) then return false end
+  life.commits = must(open_table(store, offsets.TOPIC, BY_GROUP, Scheduler.blocking))
+  return life.commits
 end
 
 -- ------------------------------------------------------------------------------------------------------------------------ of one group
@@ -287,24 +277,19 @@ local function records_of(state, group)
   return state:lookup("group", group)
 end
 
---- The commit of a partition, of the topic with that id, nil: none. Or nil, message, code.
+--- The commit of a partition, of the topic with that id, nil: none.
 function Commits:get(topic, p, topic_id)
-  local state, message, code = current(self)
-  if not state then
-    if message then return nil, message, code end
-    return nil
-  end
+  local state = current(self)
+  if not state then return nil end
   local value = state:get(offsets.key(self.group, topic, p))
   local commit = value and offsets.decode_value(value)
   if not commit or (topic_id and commit.topic_id and commit.topic_id ~= topic_id) then return nil end
   return commit
 end
 
---- Whether any partition of a topic has a commit. nil, message, code.
+--- Whether any partition of a topic has a commit.
 function Commits:has(topic, topic_id)
-  local all, message, code = self:all()
-  if not all then return nil, message, code end
-  for _, commit in pairs(all[topic] or {}) do
+  for _, commit in pairs(self:all()[topic] or {}) do
     if not commit.topic_id or commit.topic_id == topic_id then return true end
   end
   return false
@@ -312,11 +297,8 @@ end
 
 --- All of them: { topic = { [partition] = commit } }; empty when there is none.
 function Commits:all()
-  local state, message, code = current(self)
-  if not state then
-    if message then return nil, message, code end
-    return {}
-  end
+  local state = current(self)
+  if not state then return {} end
   local topics = {}
   for key, value in records_of(state, self.group) do
     local said, commit = offsets.decode_key(key), offsets.decode_value(value)
@@ -331,9 +313,8 @@ end
 --- Writes commits, a list of { topic=, partition=, offset=, metadata=, topic_id= }: all of them or none. A transaction passes `add`, which
 --- takes each record instead.
 function Commits:put(list, add)
-  local topic, message, code = self.topic, nil, nil
-  if not topic or not topic:partitions() then topic, message, code = open_topic(self.store, true) end
-  if not topic then return nil, message, code end
+  local topic = self.topic
+  if not topic or not topic:partitions() then topic = open_topic(self.store, true) end
   self.topic = topic
   local records, now = {}, core.now(self.store)
   local permanent = offsets.is_permanent(self.store, self.group)
@@ -344,18 +325,14 @@ function Commits:put(list, add)
     records[i] = { key = offsets.key(self.group, commit.topic, commit.partition), value = offsets.value(commit) }
   end
   if #records > 0 and not add then return append(topic, self.group, records) end
-  for _, record in ipairs(records) do
-    local done
-    done, message, code = add(topic, record.key, record.value, self:partition())
-    if not done then return nil, message, code end
-  end
+  for _, record in ipairs(records) do must(add(topic, record.key, record.value, self:partition())) end
   return true
 end
 
 --- Does the syncs that the first `put` would. With `may_yield`, a thread does them while the caller yields.
 function Commits:prepare(may_yield)
   local life = core.life(self.store)
-  local topic = open_topic(self.store, true, may_yield and tasks.define_topic)
+  local topic = errors.catch(open_topic, self.store, true, may_yield and tasks.define_topic)
   if not topic then return end
   self.topic = topic
   tasks.finish(may_yield and Scheduler.of(life) or Scheduler.blocking, core.begin_reserve(topic, self:partition(), 1))
@@ -371,7 +348,7 @@ end
 function Commits:partition() return offsets.partition_of(self.group, self.topic:partitions() or 1) end
 
 --- Waits until what was put is durable.
-function Commits:flush() return self.topic:flush(self:partition()) end
+function Commits:flush() return must(self.topic:flush(self:partition())) end
 
 -- Whether a commit is one of { topic = { [partition] = commit } }, as it was then.
 local function is_given(given, said, value)
@@ -382,61 +359,45 @@ end
 
 --- Takes back all commits, and the group's own record; or those of { topic = { [partition] = commit } }, if they have not changed since.
 function Commits:forget(given)
-  local state, message, code = current(self)
-  if not state then
-    if message then return nil, message, code end
-    return true
-  end
+  local state = current(self)
+  if not state then return true end
   local records = {}
   for key, value in records_of(state, self.group) do
     local said = offsets.decode_key(key)
     if said and (not given or said.topic and is_given(given, said, value)) then records[#records + 1] = { key = key } end
   end
   if #records == 0 then return true end
-  local done
-  done, message, code = append(state.topic, self.group, records)
-  if code ~= "too_large" then return done, message, code end
+  local done, message, code = errors.catch(append, state.topic, self.group, records)
+  if code ~= "too_large" then return must(done, message, code) end
   -- Commits that were written separately may exceed one batch together, and must still be deletable.
-  for _, record in ipairs(records) do
-    done, message, code = append(state.topic, self.group, { record })
-    if not done then return nil, message, code end
-  end
+  for _, record in ipairs(records) do append(state.topic, self.group, { record }) end
   return true
 end
 
 --- Notes that the group has no members, from `now` on, or that it has. Under the group's lock.
 function Commits:note_empty(is_empty, now)
-  local state, message, code = current(self)
-  if not state then
-    if message then return nil, message, code end
-    return true                             -- without commits there is nothing that could expire
-  end
+  local state = current(self)
+  if not state then return true end      -- without commits there is nothing that could expire
   local value = state:get(self.own)
-  if is_empty and not value and not next(self:all() or {}) then return true end
+  if is_empty and not value and not next(self:all()) then return true end
   if is_empty == (value ~= nil and empty_since(value) ~= nil) then return true end
   return append(state.topic, self.group, { { key = self.own, value = is_empty and empty_group(now or core.now(self.store)) or nil } })
 end
 
---- Since when it has no members; nil: it has, or it is not known. nil, message, code.
+--- Since when it has no members; nil: it has, or it is not known.
 function Commits:empty_since()
-  local state, message, code = current(self)
-  if not state then
-    if message then return nil, message, code end
-    return nil
-  end
+  local state = current(self)
+  if not state then return nil end
   local value = state:get(self.own)
   return value and empty_since(value) or nil
 end
 
 -- ---------------------------------------------------------------------------------------------------------------------- of all groups
 
---- { group = { topics = { topic = { [partition] = commit } }, empty_since = ms or nil } }, of all or `only` one; nil, message, code.
+--- { group = { topics = { topic = { [partition] = commit } }, empty_since = ms or nil } }, of all or `only` one.
 function offsets.all(store, only)
-  local state, message, code = kept(store)
-  if not state then
-    if message then return nil, message, code end
-    return {}
-  end
+  local state = kept(store)
+  if not state then return {} end
   local groups = {}
   for key, value in records_of(state, only) do
     local said = offsets.decode_key(key)

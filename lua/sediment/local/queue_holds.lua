@@ -4,6 +4,7 @@ local lazy = require "sediment.base.lazy"
 
 local check = require "sediment.base.check"
 local core = require "sediment.core"
+local errors = require "sediment.base.errors"
 local offsets = lazy.require "sediment.local.offsets"
 local queue_commit = require "sediment.metadata.queue_commit"
 local retention_groups = require "sediment.topic.retention_groups"
@@ -21,8 +22,8 @@ function queue_holds.added(store, topic, names)
   local config, missing = { [NAME] = names }, {}
   local existing = core.check_topic_name(topic) and core.peek_topic(store, topic)
   for _, group in ipairs(retention_groups.of(existing and existing:config() or {})) do
-    local commit = not retention_groups.has(config, group)
-      and offsets.of_group(store, group):get(topic, 0)
+    local commits = not retention_groups.has(config, group) and offsets.of_group(store, group)
+    local commit = commits and errors.catch(commits.get, commits, topic, 0)
     if commit and commit.metadata == queue_commit.METADATA then missing[#missing + 1] = group end
   end
   return missing[1] and (names == "" and "" or names .. ",") .. table.concat(missing, ",")

@@ -5,6 +5,7 @@
 -- values needs no check.
 local IGNORED = require("sediment.table.rules.deadlines").IGNORED
 local core = require "sediment.core"
+local position = require "sediment.topic.position"
 local partitioner = require "sediment.topic.partitioner"
 local steps = require "sediment.table.shared.steps"
 local write = require "sediment.table.write"
@@ -57,8 +58,9 @@ local function bring_forward(state, versions, p, from, to)
   if not reader then return false end
   local is_applied = apply(reader, versions, p, to)
   reader:close()
-  local _, _, purge_floor, cleaned_end = core.bounds(state.topic, p)
-  return is_applied and cleaned_end and purge_floor < from and cleaned_end <= to
+  local start, log_end, purge_floor, cleaned_end = core.bounds(state.topic, p)
+  if not (is_applied and start) or start > from or cleaned_end > to then return false end
+  return not position.is_purged(from, start, log_end, purge_floor)
 end
 
 --- Updates the table. Returns the arguments of `buffer:read_from`, or nil, message, code.

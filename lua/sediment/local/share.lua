@@ -7,10 +7,14 @@
 -- was removed before, it has never seen.
 --
 -- `self` is the consumer, of which these use store, handles, commits, reset, uncommitted, on_corrupt, on_missed, buffer, and `taken`:
--- where the shares stood that a call has read. They answer nil, message, code when they fail.
+-- where the shares stood that a call has read.
 local core = require "sediment.core"
 local consumer_options = require "sediment.consumer.options"
+local errors = require "sediment.base.errors"
+local is_purged = require("sediment.topic.position").is_purged
 local record_tables = require "sediment.consumer.record_tables"
+
+local fail, must = errors.fail, errors.must
 
 local Share = {}
 
@@ -21,19 +25,25 @@ function Share.new(topic, p, number) return { topic = topic, partition = p, numb
 function Share.topic_of(self, name)
   local handle = self.handles[name]
   if handle and handle:partitions() then return handle end
-  local message, code
-  handle, message, code = core.store.topic(self.store, name)
-  self.handles[name] = handle
-  return handle, message, code
+  self.handles[name] = nil
+  self.handles[name] = must(core.store.topic(self.store, name))
+  return self.handles[name]
 end
 
 --- How many partitions a topic has, 0 when it is missing.
 function Share.count_of(self, name)
-  local topic, message, code = Share.topic_of(self, name)
-  local count
+  local count = self.handles[name] and self.handles[name]:partitions()
+  if count then return count end
+  local topic, message, code = errors.catch(Share.topic_of, self, name)
   if topic then count, message, code = topic:partitions() end
   if code == "unknown_topic" then return 0 end
-  return count, message, code
+  return must(count, message, code)
+end
+
+--- The log start, the log end and the purge floor.
+function Share.bounds(topic, p)
+  local start, log_end, floor = core.bounds(topic, p)
+  return must(start, log_end, floor), log_end, floor
 end
 
 function Share.drop_reader(share)
@@ -60,28 +70,16 @@ function Share.stand(share, position, floor)
   return true
 end
 
-local function out_of_range(share, position, start, log_end)
-  return nil, consumer_options.outside(share, position, start, log_end), "offset_out_of_range"
-end
-
 -- By auto_offset_reset, when there is no position or the log does not have it. Where a group has committed in other partitions of the
 -- topic, one without a commit was added later: then all that is in it has come since the group began.
 local function reset(self, share, position, start, log_end, floor)
-  if self.reset == "none" then return out_of_range(share, position, start, log_end) end
-  local at, is_new, message, code = start, nil, nil, nil
-  if self.reset == "latest" then
-    if not position and self.commits then is_new, message, code = self.commits:has(share.topic, share.topic_id) end
-    if message then return nil, message, code end
-    if not is_new then at = log_end end
-  end
-  return Share.stand(share, at, floor)
+  if self.reset == "none" then fail("offset_out_of_range", consumer_options.outside(share, position, start, log_end)) end
+  if self.reset ~= "latest" then return Share.stand(share, start, floor) end
+  local is_new = not position and self.commits and self.commits:has(share.topic, share.topic_id)
+  return Share.stand(share, is_new and start or log_end, floor)
 end
 
-local function is_compacted(topic)
-  local config, message, code = topic:config()
-  if not config then return nil, message, code end
-  return config["cleanup.policy"]:find("compact", 1, true) ~= nil
-end
+local function is_compacted(topic) return must(topic:config())["cleanup.policy"]:find("compact", 1, true) ~= nil end
 
 -- What a state that was made of the records below the position may have missed, or have too much; nil: nothing.
 local function missed_at(position, start, log_end, floor)
@@ -90,14 +88,14 @@ local function missed_at(position, start, log_end, floor)
   local deleted = "records from offset %.0f on were deleted before they were read; the log begins at %.0f"
   if position < start then return deleted:format(position, start) end
   local purged = "deletions up to offset %.0f were compacted away before they were read from offset %.0f on"
-  return floor >= position and purged:format(floor, position) or nil
+  return is_purged(position, start, log_end, floor) and purged:format(floor, position) or nil
 end
 
 -- A job has its own remedies.
 local function want_resync(self, share, why)
   share.wants_resync = why
   local remedy = self.on_missed and " (resync)" or core.remedy "resync"
-  return nil, ("%s-%d: %s%s"):format(share.topic, share.partition, why, remedy), "resync"
+  fail("resync", "%s-%d: %s%s", share.topic, share.partition, why, remedy)
 end
 
 -- Whether a job continues without what it has missed.
@@ -110,9 +108,7 @@ end
 -- From a position that stands for what was read before. `accepted` is the purge floor at the time of `groups --seek` or `--keep-state`.
 local function resume(self, share, topic, position, start, log_end, floor, accepted)
   local missed = missed_at(position, start, log_end, floor == accepted and -1 or floor)
-  local needs_resync, message, code = false, nil, nil
-  if missed then needs_resync, message, code = is_compacted(topic) end
-  if message then return nil, message, code end
+  local needs_resync = missed and is_compacted(topic)
   share.position = position
   if needs_resync then
     if not accepts(self, share, missed, floor) then return want_resync(self, share, missed) end
@@ -124,26 +120,22 @@ end
 
 --- Finds out where it stands: its topic's handle.
 function Share.locate(self, share)
-  local topic, message, code = Share.topic_of(self, share.topic)
-  if not topic then return nil, message, code end
+  local topic = Share.topic_of(self, share.topic)
   local id, had = core.topic_id(topic), share.position
   if share.topic_id ~= id then
     Share.stand(share, nil, nil)
     share.topic_id, share.committed = id, nil
     local made_anew = "topic '%s' was deleted and recreated; the next call begins with the new one"
-    if had then return nil, made_anew:format(share.topic), "unknown_topic" end
+    if had then fail("unknown_topic", made_anew, share.topic) end
   end
   if share.wants_resync and not self.on_missed then return want_resync(self, share, share.wants_resync) end
   if share.position and not share.wants_resync then return topic end
-  local start, log_end, floor = core.bounds(topic, share.partition)
-  if not start then return nil, log_end, floor end
+  local start, log_end, floor = Share.bounds(topic, share.partition)
   local commit = share.wants_resync and { offset = share.position }
-  if self.commits and not commit then commit, message, code = self.commits:get(share.topic, share.partition, id) end
-  if message then return nil, message, code end
-  local done
-  if commit then done, message, code = resume(self, share, topic, commit.offset, start, log_end, floor, commit.purge_floor)
-  else done, message, code = reset(self, share, nil, start, log_end, floor) end
-  return done and topic, message, code
+  if self.commits and not commit then commit = self.commits:get(share.topic, share.partition, id) end
+  if commit then resume(self, share, topic, commit.offset, start, log_end, floor, commit.purge_floor)
+  else reset(self, share, nil, start, log_end, floor) end
+  return topic
 end
 
 -- ------------------------------------------------------------------------------------------------------------------------------ reading
@@ -151,12 +143,10 @@ end
 local MOST_READERS = 64                    -- each may hold a file open
 Share.MOST_READERS = MOST_READERS
 
--- The share's reader, at its position. nil, message, code.
+-- The share's reader, at its position.
 local function open_reader(self, share, topic)
   if share.reader then return share.reader end
-  local message, code
-  share.reader, message, code = core.reader(topic, share.partition, share.position, false, self.uncommitted)
-  if not share.reader then return nil, message, code end
+  share.reader = must(core.reader(topic, share.partition, share.position, false, self.uncommitted))
   local opened = self.opened
   for i = #opened, 1, -1 do
     if opened[i] == share then table.remove(opened, i) end
@@ -171,23 +161,18 @@ local function step_over(self, share, message, code)
   if code ~= "corrupt" or not self.on_corrupt then return nil, message, code end
   local from, to, why = share.reader:skip()
   if not from then return nil, to, why end
-  if type(self.on_corrupt) == "function" then self.on_corrupt(share.topic, share.partition, from, to, message) end
+  if type(self.on_corrupt) == "function" then errors.call_program(self.on_corrupt, share.topic, share.partition, from, to, message) end
   return true
 end
 
--- Whether tombstones between `from` and the end of what was read since may have gone unread; asked after the reading.
-local function has_missed(self, share, topic, from)
-  local start, log_end, floor = core.bounds(topic, share.partition)
-  if not start then return nil, log_end, floor end
+-- Fails if tombstones between `from` and the end of what was read since may have gone unread; asked after the reading.
+local function check_purges(self, share, topic, from)
+  local start, log_end, floor = Share.bounds(topic, share.partition)
   share.log_end = log_end
-  if floor <= share.floor then return false end
-  local may_miss, message, code = false, nil, nil
-  if floor >= from then may_miss, message, code = is_compacted(topic) end
-  if message then return nil, message, code end
-  local missed = may_miss and missed_at(from, start, log_end, floor)
-  if missed and not accepts(self, share, missed, floor) then return want_resync(self, share, missed) end
+  if floor <= share.floor then return end
+  local missed = floor >= from and is_compacted(topic) and missed_at(from, start, log_end, floor)
+  if missed and not accepts(self, share, missed, floor) then want_resync(self, share, missed) end
   share.floor = floor
-  return false
 end
 
 --- Reads from the share's reader while there is room, and moves the position. Returns the number of records and their bytes, and message
@@ -206,40 +191,38 @@ function Share.take(self, share, list, room, bytes_left)
 end
 
 local function read_some(self, share, list, room, bytes_left)
-  local topic, message, code = Share.locate(self, share)
-  local reader, count, bytes
-  if topic then reader, message, code = open_reader(self, share, topic) end
-  if not reader then return nil, message, code end
+  local topic = Share.locate(self, share)
+  open_reader(self, share, topic)
   local from, first = share.position, #list
   self.taken[share] = self.taken[share] or from
   share.seen = share.log_end
-  count, bytes, message, code = Share.take(self, share, list, room, bytes_left)
-  local missed, why, what = has_missed(self, share, topic, from)
-  if missed == nil then
+  local count, bytes, message, code = Share.take(self, share, list, room, bytes_left)
+  local _, why, what = errors.catch(check_purges, self, share, topic, from)
+  if why then
     for i = #list, first + 1, -1 do list[i] = nil end
     Share.drop_reader(share)
     share.position = from
-    return nil, why, what
+    fail(what, why)
   end
   if message and #list == first then
     if code ~= "would_block" then Share.drop_reader(share) end
-    return nil, message, code
+    fail(code, message)
   end
   return count, bytes, not message and count < room and bytes < bytes_left
 end
 
---- Adds records to the list, as far as there is room: how many, their bytes, and whether that was all. nil, message, code, when the
---- first failed. One that retention has overtaken begins as one without a position.
-function Share.read(self, share, list, room, bytes_left)
-  local count, message, code = read_some(self, share, list, room, bytes_left)
-  if code ~= "offset_out_of_range" or not share.position then return count, message, code end
+local function read_after_retention(self, share, list, room, bytes_left)
   local topic = Share.topic_of(self, share.topic)
-  local start, log_end, floor = core.bounds(topic, share.partition)
-  if not start then return nil, log_end, floor end
-  local done
-  done, message, code = resume(self, share, topic, share.position, start, log_end, floor)
-  if not done then return nil, message, code end
+  resume(self, share, topic, share.position, Share.bounds(topic, share.partition))
   return read_some(self, share, list, room, bytes_left)
+end
+
+--- Adds records to the list, as far as there is room: how many, their bytes, and whether that was all. nil, message, code, when the
+--- first failed, since the poll may have records of other shares. One that retention has overtaken begins as one without a position.
+function Share.read(self, share, list, room, bytes_left)
+  local count, message, code = errors.catch(read_some, self, share, list, room, bytes_left)
+  if code ~= "offset_out_of_range" or not share.position then return count, message, code end
+  return errors.catch(read_after_retention, self, share, list, room, bytes_left)
 end
 
 return Share

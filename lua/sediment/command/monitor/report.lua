@@ -61,7 +61,7 @@ local function gather(store, advance)
   end
   local plan, positions = capacity.plan(store)
   plan.now, plan.groups_at_risk = core.now(store), without_internal_groups(plan.groups_at_risk)
-  local groups = must(group_status.all(store))
+  local groups = group_status.all(store)
   plan.mirrors, plan.queues = {}, queues.stats(store)
   for i, t in ipairs(plan.topics) do
     local topic = must(store:topic(t.topic))

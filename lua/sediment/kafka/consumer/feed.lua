@@ -4,11 +4,14 @@
 -- is read up to its end, so that a loop over poll ends where the logs end, as it does on a store in a folder; what does not tell within the
 -- store's timeout_ms is a failure.
 local core = require "sediment.kafka.core"
+local errors = require "sediment.base.errors"
 local new_list = require("sediment.core").new_list
 local Places = require "sediment.kafka.consumer.places"
 local record_tables = require "sediment.consumer.record_tables"
 local record_size = require "sediment.topic.record_size"
 local transient = require "sediment.base.transient"
+
+local fail, must = errors.fail, errors.must
 
 local Feed = setmetatable({}, Places)
 Feed.__index = Feed
@@ -40,21 +43,20 @@ local function note_record(self, record)
   return record
 end
 
--- One thing that the source has told is taken note of: whether there was one, and the record, if it was one of ours. nil, message, code: a
--- failure of no partition.
+-- One thing that the source has told is taken note of: whether there was one, and the record, if it was one of ours.
 local function meet(self, record, a, b, c, d, e)
   if record then return true, note_record(self, record) end
   if record == false and a then note_end(self, a, b, c)
   elseif record == false then self:reassign()
-  elseif a then return self:note_failure(a, b, c, d, e)
+  elseif a then self:note_failure(a, b, c, d, e)
   else return false end
   return true
 end
 
 -- The same, and a record waits to be taken.
 local function enqueue(self, ...)
-  local came, record, code = meet(self, ...)
-  if not came or not record then return came, record, code end
+  local came, record = meet(self, ...)
+  if not record then return came end
   local place = place_at(self, record.topic, record.partition)
   place.waiting = place.waiting + 1
   self.ready[#self.ready + 1] = record
@@ -76,7 +78,7 @@ local function serve_siblings(self)
   for other in pairs(feeds) do
     if other ~= self and other.group == self.group and not other.closed and not core.life(other.store).closed then
       any = true
-      while #other.ready - other.next < SIBLING_RECORDS and step(other, 0) do end
+      while #other.ready - other.next < SIBLING_RECORDS and errors.catch(step, other, 0) do end
     end
   end
   return any
@@ -93,8 +95,7 @@ end
 local function await_share(self)
   local until_ms = self.divided_ms and self.divided_ms + math.min(DIVIDE_MS, core.timeout_ms(self.store) / 2)
   while until_ms and not self.joined and not next(self.deleted) and core.monotonic_ms() < until_ms do
-    local came, message, code = wait(self, SIBLING_SLICE_MS)
-    if came == nil then return nil, message, code end
+    wait(self, SIBLING_SLICE_MS)
   end
   self.divided_ms = nil
   return true
@@ -124,7 +125,7 @@ end
 
 local function note_filled(self, place, count, bytes, last, ...)
   if count > 0 then place.position, place.at_end = last + 1, false end
-  enqueue(self, ...)
+  errors.catch(enqueue, self, ...)
   return count, bytes
 end
 
@@ -151,8 +152,8 @@ local function gather(self, max)
       local added, size = add_run(self, list, record, max - count, MAX_BYTES - bytes)
       count, bytes = count + added, bytes + size
     else
-      local came, message, code = step(self, 0)
-      if came == nil and count == 0 then return nil, message, code end
+      local came, message, code = errors.catch(step, self, 0)
+      if message and count == 0 then fail(code, message) end
       if not came then break end
     end
   end
@@ -168,7 +169,7 @@ local function unsettled(self)
 end
 
 -- A leader that has just come back may tell an end too early, and more may have come behind one that was told before. So in each poll,
--- before "there is nothing" is said, each end is held against what the leaders know: whether all are. nil, message, code.
+-- before "there is nothing" is said, each end is held against what the leaders know: whether all are.
 local function are_ends(self)
   local good, unsure, list = true, {}, {}
   for _, place in ipairs(self.places) do
@@ -177,8 +178,7 @@ local function are_ends(self)
       list[#list + 1], list[#list + 2] = place.topic, place.partition
     end
   end
-  local ends, message, code = self.source:ends(list)
-  if not ends then return nil, message, code end
+  local ends = must(self.source:ends(list))
   for i, place in ipairs(unsure) do
     place.sure = self.polls
     if place.position < ends[i] then place.at_end, good = false, false end
@@ -196,40 +196,36 @@ end
 
 -- A partition that tells nothing is asked after now and then, for its topic may be gone, or the cluster: one that was not read up to its
 -- end, else each in turn; where none is ours, the first of a topic that is wanted.
-local function is_gone(self, place)
+local function probe(self, place)
   local now, unheard = core.monotonic_ms(), place ~= nil
-  if now - self.asked_ms < (place and ASK_MS or self.silent and 0 or IDLE_ASK_MS) then return false end
+  if now - self.asked_ms < (place and ASK_MS or self.silent and 0 or IDLE_ASK_MS) then return end
   self.asked_ms, self.turn = now, self.turn % math.max(#self.places, 1) + 1
   place = place or self.places[self.turn] or { topic = next(self.wanted), partition = 0 }
-  local start, message, code = self:bounds(place.topic, place.partition, ANSWER_MS)
+  local start, message, code = errors.catch(self.bounds, self, place.topic, place.partition, ANSWER_MS)
   if start then self.heard_ms = now end
   self.silent = now - self.heard_ms > core.timeout_ms(self.store, true)
   if start and unheard then note_unstable(self, place) end
-  return not start and (self.silent or Places.MISSING[code]), message, code
+  if not start and (self.silent or Places.MISSING[code]) then fail(code, message) end
 end
 
 local function no_answer(self, place)
-  local start, message, code = self:bounds(place.topic, place.partition, 1)
-  if not start then return nil, message, code end
-  return transient.fail(("%s-%d: received neither records nor the end of the partition within " ..
-    "timeout_ms"):format(place.topic, place.partition), "timeout")
+  self:bounds(place.topic, place.partition, 1)
+  local message = "%s-%d: received neither records nor the end of the partition within timeout_ms"
+  fail("timeout", transient.note(message:format(place.topic, place.partition)))
 end
 
 local function new_source(self)
-  return core.source(self.store, self.uncommitted, self.group, self.topics, self.reset == "none" and "error" or self.reset)
+  return must(core.source(self.store, self.uncommitted, self.group, self.topics, self.reset == "none" and "error" or self.reset))
 end
 
 -- Only a member that comes anew begins at the commits, which have gone with a topic that was deleted.
 local function rejoin(self)
-  local source, message, code = new_source(self)
-  if not source then return nil, message, code end
-  local old = self.source
+  local source, old = new_source(self), self.source
   for _, place in ipairs(self.places) do place.goes_on = true end
   self.source, self.epoch = source, nil
   self:reassign()
   old:close()
   self.divided_ms = core.monotonic_ms()
-  return true
 end
 
 -- Takes up the deleted topics that are there again, and without a group partitions that are new.
@@ -238,31 +234,24 @@ local function look_around(self)
   for topic, state in pairs(self.deleted) do
     if state == "told" and core.topic_of(self.store, topic, "quick") then back[#back + 1] = topic end
   end
-  if self.group and back[1] then
-    local done, message, code = rejoin(self)
-    if not done then return nil, message, code end
-  end
+  if self.group and back[1] then rejoin(self) end
   for _, topic in ipairs(back) do self.deleted[topic], self.looked_ms = nil, -LOOK_MS end
-  if self.group or core.monotonic_ms() - self.looked_ms <= LOOK_MS then return true end
-  return self:take_all()
+  if self.group or core.monotonic_ms() - self.looked_ms <= LOOK_MS then return end
+  self:take_all()
 end
 
 -- What is there without waiting for records. That a topic was deleted is told first: other topics may never run dry.
 local function look(self, max)
-  local done, message, code = look_around(self)
-  if not done then return nil, message, code end
-  message, code = self:deletion "untold"
-  if message then return nil, message, code end
-  done, message, code = self:retry_seeks()
-  if not done then
-    if self.group then step(self, 0) end  -- a member must keep serving rebalances
-    return nil, message, code
+  look_around(self)
+  self:report_deletion "untold"
+  if self.needs_seek then
+    errors.undo_on_failure(function()
+      if self.group then errors.catch(step, self, 0) end  -- a member must keep serving rebalances
+    end, self.retry_seeks, self)
   end
-  local list
-  list, message, code = gather(self, max)
-  if not list or list[1] or not self.divided_ms then return list, message, code end
-  done, message, code = await_share(self)
-  if not done then return nil, message, code end
+  local list = gather(self, max)
+  if list[1] or not self.divided_ms then return list end
+  await_share(self)
   return gather(self, max)
 end
 
@@ -271,26 +260,18 @@ local function poll(self, max, timeout_ms)
   self.polls = self.polls + 1
   local until_ms, patience = began + timeout_ms, began + math.max(timeout_ms, core.timeout_ms(self.store))
   while true do
-    local list, message, code = look(self, max)
+    local list, message, code = errors.catch(look, self, max)
     if not list or #list > 0 then
       self.heard_ms = began
-      return list, message, code
+      return must(list, message, code)
     end
-    message, code = self:failure()
-    if message then return nil, message, code end
+    self:report_failure()
     local place = unsettled(self)
-    local gone, why, what = is_gone(self, place)
-    if gone then return nil, why, what end
+    probe(self, place)
     local left = (place and patience or until_ms) - core.monotonic_ms()
-    if left <= 0 then
-      if place then return no_answer(self, place) end
-      local good
-      good, message, code = are_ends(self)
-      if good ~= false then return good and list, message, code end
-    end
-    local came
-    came, message, code = wait(self, math.max(left, 0))
-    if came == nil then return nil, message, code end
+    if left <= 0 and place then no_answer(self, place) end
+    if left <= 0 and are_ends(self) then return list end
+    wait(self, math.max(left, 0))
   end
 end
 
@@ -298,17 +279,17 @@ end
 function Feed:poll(max, timeout_ms, one_place)
   self:take_back()
   self.one_place, self.poll_ms = one_place, core.monotonic_ms()
-  local list, message, code = poll(self, max, timeout_ms)
-  if not Places.MISSING[code] then return list, message, code end
+  local list, message, code = errors.catch(poll, self, max, timeout_ms)
+  if not Places.MISSING[code] then return must(list, message, code) end
   for topic in pairs(self.wanted) do self:drop_if_deleted(topic) end
-  local deleted, its_code = self:deletion "untold"
-  return nil, deleted or message, its_code or code
+  self:report_deletion "untold"
+  fail(code, message)
 end
 
 --- For consumer/iterator.lua: records of one place, whose position stays before them.
 function Feed:read_ahead(max, timeout_ms)
-  local list, message, code = self:poll(max, timeout_ms, true)
-  if not list or not list[2] then return list, message, code end
+  local list = self:poll(max, timeout_ms, true)
+  if not list[2] then return list end
   local place = self.filled
   self.ahead = { list = list, place = place, position = place.position, after = list[#list].offset + 1 }
   place.position = list[1].offset
@@ -336,21 +317,15 @@ end
 
 --- Serves the group, so that what is told of it is as of now.
 function Feed:serve()
-  local came, message, code
-  repeat came, message, code = step(self, 0) until not came or #self.ready >= self.next
-  if came == nil then return nil, message, code end
+  repeat until not step(self, 0) or #self.ready >= self.next
   return await_share(self)
 end
 
 -- ---------------------------------------------------------------------------------------------------------------------------- opening
 
--- Whether the cluster answers: then it is the group that takes long. nil, message, code.
-local function answers(self)
-  local start, message, code = self:bounds(next(self.wanted), 0, ANSWER_MS)
-  return start and true, message, code
-end
-
 local NOT_JOINED = "group '%s': not joined in %d s: an unresponsive member blocks the rebalance until its session.timeout.ms expires"
+
+local function fail_to_join(self) fail("timeout", transient.note(NOT_JOINED:format(self.group, Feed.JOIN_MS / 1000))) end
 
 -- Until the group has told what is ours. It waits for its members: for one that was killed until its session is over, which may take longer
 -- than the store's timeout_ms.
@@ -359,27 +334,23 @@ local function join(self)
   local ask_ms = math.min(until_ms, core.monotonic_ms() + ASK_MS)
   while not self.joined do
     local now = core.monotonic_ms()
-    if now >= last then return transient.fail(NOT_JOINED:format(self.group, Feed.JOIN_MS / 1000), "timeout") end
+    if now >= last then fail_to_join(self) end
     if now >= ask_ms then
-      local well, why, what = answers(self)
-      if not well and now >= until_ms then return nil, why, what end
+      -- If the cluster answers, it is the group that takes long.
+      local well, why, what = errors.catch(self.bounds, self, (next(self.wanted)), 0, ANSWER_MS)
+      if not well and now >= until_ms then fail(what, why) end
       now = core.monotonic_ms()
       if well then until_ms = now + core.timeout_ms(self.store, true) end
       ask_ms = math.min(until_ms, now + ASK_MS)
     end
-    local came, message, code = wait(self, math.max(0, ask_ms - now))
-    if came == nil then return nil, message, code end
-    message, code = self:failure()
-    if message and code ~= "offset_out_of_range" then return nil, message, code end
+    wait(self, math.max(0, ask_ms - now))
+    errors.unless("offset_out_of_range", self.report_failure, self)
   end
-  return true
 end
 
 --- Whether the member has been without its assignment since the previous call. If so, an empty poll
 --- was not the end of the log, and the caller must read again. Waits briefly for the group.
----@return boolean? rebalanced
----@return string? message
----@return string? code
+---@return boolean rebalanced
 function Feed:await_rebalance()
   local rebalanced = self.rebalanced
   self.rebalanced = self.group ~= nil and not self.joined
@@ -387,18 +358,9 @@ function Feed:await_rebalance()
   self.rejoin_by = self.rejoin_by or core.monotonic_ms() + Feed.JOIN_MS
   if core.monotonic_ms() >= self.rejoin_by then
     self.rejoin_by = nil
-    return transient.fail(NOT_JOINED:format(self.group, Feed.JOIN_MS / 1000), "timeout")
+    fail_to_join(self)
   end
-  local came, message, code = wait(self, SLICE_MS)
-  if came == nil then return nil, message, code end
-  return true
-end
-
-local function check_topics(self)
-  for name in pairs(self.wanted) do
-    local handle, message, code = self:topic(name)
-    if not handle then return nil, message, code end
-  end
+  wait(self, SLICE_MS)
   return true
 end
 
@@ -414,18 +376,14 @@ function Feed.open(store, given)
     last_count = 0,                                        -- of the previous poll
     rebalanced = false,                                    -- see await_rebalance
     epoch = 0, joined = false, looked_ms = 0, turn = 0, polls = 0, closed = false,
-    asked_ms = core.monotonic_ms(), heard_ms = core.monotonic_ms(), silent = false,       -- see is_gone
+    asked_ms = core.monotonic_ms(), heard_ms = core.monotonic_ms(), silent = false,       -- see probe
   }, Feed)
   for _, name in ipairs(given.topics) do self.wanted[name] = true end
-  local done, message, code = check_topics(self)
-  if not done then return nil, message, code end
-  self.source, message, code = new_source(self)
-  if not self.source then return nil, message, code end
+  for name in pairs(self.wanted) do self:topic(name) end
+  self.source = new_source(self)
   feeds[self] = true
-  done, message, code = (given.group and join or self.take_all)(self)
-  if done then return self end
-  self:close()
-  return nil, message, code
+  errors.undo_on_failure(function() self:close() end, given.group and join or self.take_all, self)
+  return self
 end
 
 --- Leaves the group. nil, message, code, when it did not answer; it is closed in any case.

@@ -4,7 +4,10 @@
 -- where the partition ends, once all that was in it has come; and what keeps it from being read. Every record that waits has a place.
 local core = require "sediment.kafka.core"
 local consumer_options = require "sediment.consumer.options"
+local errors = require "sediment.base.errors"
 local transient = require "sediment.base.transient"
+
+local fail, must = errors.fail, errors.must
 
 local Places = {}
 Places.__index = Places
@@ -44,9 +47,8 @@ local function key_of(place) return place.topic .. "-" .. place.partition end
 
 -- Has librdkafka fetch a member's partition no more, or again. It keeps that in mind also of one that goes to another member.
 local function hold(self, place, held)
-  local done, message, code = self.source:pause(place.topic, place.partition, held)
-  if done then self.held[key_of(place)] = held or nil end
-  return done, message, code
+  must(self.source:pause(place.topic, place.partition, held))
+  self.held[key_of(place)] = held or nil
 end
 
 -- librdkafka's position is unknown after a failed seek, so what it fetches is ignored until Places:retry_seeks succeeds.
@@ -57,13 +59,14 @@ local function mark_for_seek(self, place) place.needs_seek, place.at_end, self.n
 local function new_share(self, topic, p)
   local place, before = new_place(topic, p), self.had[topic] and self.had[topic][p]
   place.paused = before and before.paused or false
-  local done, message, code = true, nil, nil
-  if before and before.goes_on and before.position then
-    place.position = before.position
-    done, message, code = self:go(place, place.position)
-  end
-  if done and self.held[key_of(place)] then done, message, code = hold(self, place, place.paused) end
-  if not done then
+  local _, message, code = errors.catch(function()
+    if before and before.goes_on and before.position then
+      place.position = before.position
+      self:go(place, place.position)
+    end
+    if self.held[key_of(place)] then hold(self, place, place.paused) end
+  end)
+  if message then
     mark_for_seek(self, place)
     self.seek_failure = { message, code }
   end
@@ -123,75 +126,73 @@ function Places:drop_if_deleted(topic)
   return deleted
 end
 
---- Message and code that tell of a topic that was deleted, if there is any; with `state`, any in that state.
-function Places:deletion(state)
+--- Fails if a topic was deleted; with `state`, only for one in that state.
+function Places:report_deletion(state)
   for topic, its_state in pairs(self.deleted) do
     if its_state == (state or its_state) then
       self.deleted[topic] = "told"
-      return DELETED:format(topic), "unknown_topic"
+      fail("unknown_topic", DELETED, topic)
     end
   end
 end
 
 -- Without a group, a partition that is there and has no place is one that the topic has got since.
 local function added_place(self, topic, p)
-  local done, message, code = self:take_all()
-  if not done then return nil, message, code end
-  local place = place_at(self, topic, p)
-  if place then return place end
-  return transient.fail(("%s-%.0f is being created; try again"):format(topic, p), "unavailable")
+  self:take_all()
+  return place_at(self, topic, p) or fail("unavailable", transient.note(("%s-%.0f is being created; try again"):format(topic, p)))
 end
 
---- The place of a partition; nil, message, code: why there is none.
+--- The place of a partition.
 function Places:place(topic, p)
   local place = place_at(self, topic, p)
   if place then return place end
-  if not self.wanted[topic] then return nil, ("the consumer does not read topic '%s'"):format(topic), "unknown_topic" end
-  local log_start, message, code = self:bounds(topic, p)
-  if not log_start then return nil, message, code end
-  if self.deleted[topic] then return nil, DELETED:format(topic), "unknown_topic" end
+  if not self.wanted[topic] then fail("unknown_topic", "the consumer does not read topic '%s'", topic) end
+  self:bounds(topic, p)
+  if self.deleted[topic] then fail("unknown_topic", DELETED, topic) end
   if not self.group then return added_place(self, topic, p) end
-  local other = "group '%s': partition %s-%.0f is not assigned to this consumer; call poll() to refresh the assignment"
-  return nil, other:format(self.group, topic, p), "fenced"
+  fail("fenced", "group '%s': partition %s-%.0f is not assigned to this consumer; call poll() to refresh the assignment", self.group, topic, p)
 end
 
 --- Where a partition begins and ends; with `ms`, one try that takes no longer.
 function Places:bounds(topic, p, ms)
-  local handle, message, code = self:topic(topic)
-  if not handle then return nil, message, code end
-  return core.bounds(handle, p, ms)
+  local start, log_end, code = core.bounds(self:topic(topic), p, ms)
+  return must(start, log_end, code), log_end
 end
 
 --- The handle of a topic.
 function Places:topic(name)
-  local handle, message, code = self.handles[name], nil, nil
-  if not handle then handle, message, code = core.topic_of(self.store, name) end
-  self.handles[name] = handle
-  return handle, message, code
+  self.handles[name] = self.handles[name] or must(core.topic_of(self.store, name))
+  return self.handles[name]
+end
+
+--- The group's commit in a partition, and its metadata; nil: there is none.
+function Places:committed(topic, p)
+  local offset, metadata, code = self.source:committed(topic, p)
+  if code then fail(code, metadata) end
+  return offset, metadata
 end
 
 -- -------------------------------------------------------------------------------------------------------------------------- failures
 
 -- A place without a position, or whose position the log does not have any more, goes by auto_offset_reset.
 local function begin_anew(self, place, had)
-  local start, log_end, code = self:bounds(place.topic, place.partition)
+  local start, log_end, code = errors.catch(self.bounds, self, place.topic, place.partition)
   if not start then
     mark_for_seek(self, place)
-    return nil, log_end, code
+    fail(code, log_end)
   end
   if self.reset == "none" then
     place.needs_seek = nil
     place.failure = consumer_options.outside(place, had, start, log_end)
     place.code = "offset_out_of_range"
-    return true
+    return
   end
-  return self:go(place, self.reset == "latest" and log_end or start)
+  self:go(place, self.reset == "latest" and log_end or start)
 end
 
 -- A topic that a broker has not heard of yet is no failure; librdkafka is made to ask again.
 local function note_missing(self, topic)
   if not self:drop_if_deleted(topic) and self.group then self.source:look() end
-  return true
 end
 
 -- Whether that an offset is not there was said of where the place was before it was sought, behind which nothing has come yet.
@@ -202,66 +203,58 @@ local function is_dated(place, offset) return offset >= 0 and place.sought ~= ni
 local function note_damage(self, place, message)
   place.damage = message .. "; seek past it to continue"
   if self.group then return hold(self, place, true) end
-  return self.source:stop(place.topic, place.partition)
+  must(self.source:stop(place.topic, place.partition))
 end
 
---- Of what the source has told. nil, message, code: a failure of no partition.
+--- Of what the source has told. It raises a failure of no partition.
 function Places:note_failure(message, code, topic, p, offset)
-  if self.deleted[topic] then return true end
+  if self.deleted[topic] then return end
   if MISSING[code] and self.wanted[topic] then return note_missing(self, topic) end
   local place = topic and place_at(self, topic, p)
   if not place then
-    if topic then self.missing[topic] = { message, code } end
-    return topic and true or nil, message, code
+    if not topic then fail(code, message) end
+    self.missing[topic] = { message, code }
+    return
   end
-  if place.damage or place.needs_seek then return true end
+  if place.damage or place.needs_seek then return end
   if code == "corrupt" then return note_damage(self, place, message) end
   if code == "offset_out_of_range" and is_dated(place, offset) then return self:go(place, place.position) end     -- librdkafka has stopped
   if code == "offset_out_of_range" and not self.group then return begin_anew(self, place, place.position) end
-  if code == "offset_out_of_range" and offset < 0 and place.sought then return true end       -- from before it was sought
-  if code == "offset_out_of_range" then
-    local start, log_end, why = self:bounds(topic, p)
-    if not start then return nil, log_end, why end
-    message = consumer_options.outside(place, offset >= 0 and offset or nil, start, log_end)
-  end
+  if code == "offset_out_of_range" and offset < 0 and place.sought then return end       -- from before it was sought
+  if code == "offset_out_of_range" then message = consumer_options.outside(place, offset >= 0 and offset or nil, self:bounds(topic, p)) end
   place.failure, place.code = message, code
-  return true
 end
 
 -- Told once, but for what only a seek can end.
 local STAYS = { offset_out_of_range = true }
 
---- Message and code of what is to be told to the program, if anything is.
-function Places:failure()
+--- Raises what is to be told to the program, if anything is.
+function Places:report_failure()
   local topic, what = next(self.missing)
   if topic then
     self.missing[topic] = nil
-    return what[1], what[2]
+    fail(what[2], what[1])
   end
   for _, place in ipairs(self.places) do
-    if place.damage and not place.paused then return place.damage, "corrupt" end
+    if place.damage and not place.paused then fail("corrupt", place.damage) end
     local message, code = place.failure, place.code
     if message and not place.paused then
       if not STAYS[code] then place.failure = nil end
-      return message, code
+      fail(code, message)
     end
   end
-  return self:deletion()
+  self:report_deletion()
 end
 
 -- -------------------------------------------------------------------------------------------------------------------------- standing
 
---- Where a place stands, found out if that is not known yet. nil, message, code.
+--- Where a place stands, found out if that is not known yet.
 function Places:position(place)
-  if place.failure and STAYS[place.code] then return nil, place.failure, place.code end
-  if place.position then return place.position end
-  local offset, message, code
-  if self.group then offset, message, code = self.source:committed(place.topic, place.partition) end
-  if message and code then return nil, message, code end
+  if place.failure and STAYS[place.code] then fail(place.code, place.failure) end
+  local offset = place.position or self.group and self:committed(place.topic, place.partition)
   if offset then return offset end
-  local start, log_end, why = self:bounds(place.topic, place.partition)
-  if not start then return nil, log_end, why end
-  if self.reset == "none" then return nil, consumer_options.outside(place, nil, start, log_end), "offset_out_of_range" end
+  local start, log_end = self:bounds(place.topic, place.partition)
+  if self.reset == "none" then fail("offset_out_of_range", consumer_options.outside(place, nil, start, log_end)) end
   return self.reset == "latest" and log_end or start
 end
 
@@ -278,78 +271,78 @@ local function first_waiting(self, place)
   end
 end
 
+local function fetch_from(self, place, offset)
+  if self.group then
+    must(self.source:seek(place.topic, place.partition, offset))
+    if place.damage or place.needs_seek then hold(self, place, place.paused) end
+  elseif not place.paused then
+    must(self.source:start(place.topic, place.partition, offset))
+  end
+end
+
 --- Reads on from an offset. On failure the position is unchanged.
 function Places:go(place, offset)
-  local done, message, code
   place.position = place.position or first_waiting(self, place)
   forget_waiting(self, place)
-  if self.group then done, message, code = self.source:seek(place.topic, place.partition, offset)
-  elseif place.paused then done = true
-  else done, message, code = self.source:start(place.topic, place.partition, offset) end
-  if done and self.group and (place.damage or place.needs_seek) then done, message, code = hold(self, place, place.paused) end
-  if not done then
+  errors.undo_on_failure(function()
     if not place.damage then mark_for_seek(self, place) end
-    return nil, message, code
-  end
+  end, fetch_from, self, place, offset)
   place.needs_seek = nil
   place.position, place.at_end, place.failure, place.damage, place.sought = offset, false, nil, nil, offset
   return true
 end
 
 local function seek_again(self, place)
-  local offset, message, code = place.position, nil, nil
-  if not offset and self.group then offset, message, code = self.source:committed(place.topic, place.partition) end
-  if code then return nil, message, code end
+  local offset = place.position or self.group and self:committed(place.topic, place.partition)
   if offset then return self:go(place, offset) end
   return begin_anew(self, place)
 end
 
---- Reports a seek that failed during a rebalance, or repeats the seeks that have failed. true, or nil, message, code.
+--- Reports a seek that failed during a rebalance, or repeats the seeks that have failed.
 function Places:retry_seeks()
-  if not self.needs_seek then return true end
+  if not self.needs_seek then return end
   local failure, paused = self.seek_failure, false
   self.seek_failure = nil
-  if failure then return nil, failure[1], failure[2] end
+  if failure then fail(failure[2], failure[1]) end
   for _, place in ipairs(self.places) do
     if place.needs_seek and place.paused then paused = true
-    elseif place.needs_seek then
-      local done, message, code = seek_again(self, place)
-      if not done then return nil, message, code end
-    end
+    elseif place.needs_seek then seek_again(self, place) end
   end
   self.needs_seek = paused
-  return true
 end
 
 local function set_fetching(self, place, fetching)
   if self.group then return hold(self, place, not fetching) end
-  if not fetching then return self.source:stop(place.topic, place.partition) end
-  if not place.position then return true end
+  if not fetching then return must(self.source:stop(place.topic, place.partition)) end
+  if not place.position then return end
   place.at_end = false
-  return self.source:start(place.topic, place.partition, place.position)
+  must(self.source:start(place.topic, place.partition, place.position))
 end
 
 --- Leaves a place out, or not any more. What waits of it comes again.
 function Places:pause(place, paused)
   if place.paused == paused then return true end
-  local first, done, message, code = first_waiting(self, place), true, nil, nil
-  if not place.damage then done, message, code = set_fetching(self, place, not paused) end
-  if not done then return nil, message, code end
+  local first = first_waiting(self, place)
+  if not place.damage then set_fetching(self, place, not paused) end
   place.paused = paused
   if first then return self:go(place, first) end
   return true
+end
+
+-- How many partitions a topic has; 0 once it was deleted.
+local function count_partitions(self, name)
+  if self.deleted[name] then return 0 end
+  local count = errors.unless("unknown_topic", function() return self:topic(name):partitions() end)
+  if count and not place_at(self, name, count) then return count end
+  self:drop_topic(name)
+  return 0
 end
 
 --- All partitions of all topics, for one without a group: those that are new begin as auto_offset_reset says.
 function Places:take_all()
   local places = {}
   for name in pairs(self.wanted) do
-    local handle, message, code = self:topic(name)
-    local count
-    if handle and not self.deleted[name] then count, message, code = handle:partitions() end
-    if code == "unknown_topic" or (count and place_at(self, name, count)) then self:drop_topic(name)
-    elseif code then return nil, message, code end
-    for p = 0, self.deleted[name] and -1 or count - 1 do
+    for p = 0, count_partitions(self, name) - 1 do
       local place = place_at(self, name, p)
       if not place then
         place = new_place(name, p)
@@ -359,10 +352,8 @@ function Places:take_all()
     end
   end
   set_places(self, places)
-  local done, message, code = self:retry_seeks()
-  if not done then return nil, message, code end
+  self:retry_seeks()
   self.looked_ms = core.monotonic_ms()
-  return true
 end
 
 Places.at, Places.MISSING = place_at, MISSING

@@ -173,7 +173,7 @@ function State:close()
   if self.life.closed then return end
   close_readers(self)
   self.table:close()
-  if self.member then self.member:leave() end
+  if self.member then errors.catch(self.member.leave, self.member) end
 end
 
 return State
