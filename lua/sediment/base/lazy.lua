@@ -34,10 +34,18 @@ local function run(name)
   return modules[name]
 end
 
+-- Whether `require` would find the module without this file: a program may have put its own there.
+local function is_provided(name)
+  if not is_current() then return false end
+  if loaded[name] then return true end
+  return preload[name] and preload[name] ~= loader
+end
+
 function needed.require(name)
-  local is_replaced = is_current() and (loaded[name] or (preload[name] or loader) ~= loader)
-  if not is_replaced and modules[name] then return modules[name] end
-  if not is_replaced and tree.has[name] then return run(name) end
+  if not is_provided(name) then
+    if modules[name] then return modules[name] end
+    if tree.has[name] then return run(name) end
+  end
   local module = require(name)
   if tree.has[name] and not modules[name] then modules[name] = module end
   return module

@@ -12,14 +12,20 @@ local function has_directory(path)
   return file and file:close()
 end
 
+local function has_any(template, names)
+  for name in pairs(names) do
+    if searchpath(name, template) then return true end
+  end
+  return false
+end
+
 -- A patch can lie earlier on the path.
 local function is_overridden(anchor, directory, names)
   for template in package.path:gmatch "[^;]+" do
     local other = template:match "^[^?]*" .. "sediment/"
     if searchpath(anchor, template) then return false end
-    for name in pairs(other ~= directory and has_directory(other) and names or {}) do
-      if searchpath(name, template) then return true end
-    end
+    local is_other_tree = other ~= directory and has_directory(other)
+    if is_other_tree and has_any(template, names) then return true end
   end
 end
 
@@ -35,18 +41,24 @@ local function new_compiler(sources, directory, suffix)
   end
 end
 
+-- A search of the host's own may take another installation, or trace the modules for a bundle.
+local function has_standard_search()
+  local searchers = rawget(package, "searchers") or rawget(package, "loaders")
+  local search = searchers and searchers[2]
+  return type(search) == "function" and debug.getinfo(search, "S").what == "C"
+end
+
 ---@param anchor string a module of the library
 ---@param source string its chunk name, which stripped bytecode lacks
 ---@return sediment.source_tree
 return function(anchor, source)
   local found = searchpath and searchpath(anchor, package.path) or ""
   local directory, suffix = found:match "^(.*sediment/)base/[%a_]+([^/]*)$"
-  -- A search of the host's own may take another installation, or trace the modules for a bundle.
-  local search = (rawget(package, "searchers") or rawget(package, "loaders") or {})[2]
-  local is_ours = directory and (source == "@" .. found or not source:find "^@")
-    and type(search) == "function" and debug.getinfo(search, "S").what == "C"
+  local is_loaded_from_there = source == "@" .. found or not source:find "^@"
   local sources, names
-  if is_ours then sources, names = core.read_sources(directory, suffix) end
+  if directory and is_loaded_from_there and has_standard_search() then
+    sources, names = core.read_sources(directory, suffix)
+  end
   local has = {}
   for _, file in ipairs(names or {}) do
     has["sediment." .. file:gsub("/init$", ""):gsub("/", ".")] = true

@@ -28,7 +28,7 @@ local transaction = {}
 ---@field commit_offsets fun(self, backend: table, list: table[]?): any, any, string?
 ---@field commit fun(self, sync: boolean?): boolean?, any, any, any false after a conflict
 ---@field is_stale fun(self): boolean whether a key that it has read has changed
----@field note_lapse? fun(self, message: string, code: string) is told instead of unchecked_errors.lua
+---@field note_lapse? fun(self, message: string, code: string) replaces unchecked_errors.note
 ---@field close fun(self, is_in_use: boolean) discards what was not committed
 
 ---@class sediment.transaction
