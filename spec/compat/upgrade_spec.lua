@@ -210,9 +210,9 @@ describe("an upgrade from the last release", function()
     end
   end)
 
-  -- Both releases map the same shared pages, so their layouts must agree.
   local STEP = [[
-    local store = assert(require("sediment").open(arg[1]))
+    local store, _, code = require("sediment").open(arg[1])
+    if not store then return print(code) end
     local tasks, results = assert(store:topic("tasks", {})), assert(store:topic("results", {}))
     local counts, queue = assert(store:kv "counts"), assert(store:queue("tasks", { group = "g" }))
     local function step()
@@ -230,24 +230,23 @@ describe("an upgrade from the last release", function()
     step()
     os.exit(0)]]
 
-  for _, direction in ipairs { "to", "from" } do
-    it("shares a store, and opens it after a crash, moving " .. direction .. " it", function()
-      local first, second = build_release(LAST_RELEASE), scripts.root
-      if not first then return pending("needs " .. LAST_RELEASE .. " in the git history") end
-      if direction == "to" then first, second = second, first end
-      local directory = support.foreign()
-      local function launch(tree, hold)
-        local program = paths_of(tree) .. STEP
-        return support.launch(directory .. "program.lua", program, directory .. "store", hold)
-      end
+  it("is locked until its writer has ended, and continues after its crash", function()
+    local old = build_release(LAST_RELEASE)
+    if not old then return pending("needs " .. LAST_RELEASE .. " in the git history") end
+    local directory = support.foreign()
+    local function launch(tree, hold)
+      local program = paths_of(tree) .. STEP
+      return support.launch(directory .. "program.lua", program, directory .. "store", hold)
+    end
+    for _, run in ipairs { { old, scripts.root, 1 }, { scripts.root, old, 3 } } do
+      local tree, other, count = run[1], run[2], run[3]
       disk.write(directory .. "hold", "")
-      local running = launch(first, directory .. "hold")
-      assert.equal("1\t1", running:read "*l")
-      local beside = launch(second, directory .. "none"):read "*a"
+      local running = launch(tree, directory .. "hold")
+      assert.equal(count .. "\t" .. count, running:read "*l")
+      local beside = launch(other, directory .. "none"):read "*a"
       os.remove(directory .. "hold")
-      assert.matches("^2\t2\n3\t3\nstatus 0", beside)
-      assert.matches("^4\t4\nstatus 0", running:read "*a")
-      assert.matches("^5\t5\n6\t6\nstatus 0", launch(second, directory .. "none"):read "*a")
-    end)
-  end
+      assert.matches("^locked\nstatus 0", beside)
+      assert.matches(("^%d\t%d\nstatus 0"):format(count + 1, count + 1), running:read "*a")
+    end
+  end)
 end)

@@ -7,7 +7,7 @@ local dead_letter = {}
 
 -- These would hide the letter from a queue, a table or a window on its topic.
 local INERT, ACTIVE = {}, {}
-for _, name in ipairs { "expires", "renewal" } do
+for _, name in ipairs { "expires", "expired", "renewal" } do
   local active, inert = "sediment." .. name, "__sediment.errors." .. name
   INERT[active], ACTIVE[inert] = inert, active
 end
@@ -43,8 +43,8 @@ function dead_letter.compose(record, message, minimal, extra)
   extra = extra or {}
   local headers, original, cut = {}, record.headers or {}, {}
   local letter = { key = record.key, value = record.value, headers = headers }
-  for _, part in ipairs(minimal and { "key", "value" } or {}) do
-    if #(record[part] or "") > FIELD_MAX then
+  for _, part in ipairs { "key", "value" } do
+    if minimal and #(record[part] or "") > FIELD_MAX then
       letter[part], cut[#cut + 1] = record[part]:sub(1, FIELD_MAX), part
     end
   end

@@ -4,8 +4,9 @@
 ---@param name string
 ---@return string?
 return function(headers, name)
-  for i = headers and #headers or 0, 1, -1 do
-    local header = (headers --[[@as table[] ]])[i]
+  if not headers then return nil end
+  for i = #headers, 1, -1 do
+    local header = headers[i]
     if header[1] == name then return header[2] end
   end
 end

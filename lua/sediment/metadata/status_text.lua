@@ -56,7 +56,8 @@ function status_text.decode(layout, text, defaults)
   for name, value in text:gmatch "([a-z_]+)=([!-~]*)" do fields[name] = value end
   for _, name in ipairs(layout.texts) do status[name] = fields[name] and unescape(fields[name]) end
   for _, name in ipairs(layout.numbers) do
-    status[name] = tonumber((fields[name] or ""):match "^%d+$" or "") or status[name]
+    local digits = fields[name] and fields[name]:match "^%d+$"
+    if digits then status[name] = tonumber(digits) end
   end
   for warning in text:gmatch " warning=([!-~]*)" do
     status.warnings = status.warnings or {}
