@@ -130,3 +130,24 @@ describe("a table", function()
     assert.same({ "dead", "1" }, { coroutine.status(thread), state:get "b" })
   end)
 end)
+
+describe("an error object that a callback raises", function()
+  after_each(support.cleanup)
+
+  for _, shared in ipairs { false, true } do
+    it("passes through update, wait and poll with shared = " .. tostring(shared), function()
+      local topic, store = support.topic { cleanup_policy = "compact" }
+      local failure = require("sediment.core").error("from a read", "busy")
+      local function on_change() error(failure) end
+      local state = assert(store:table("t", { shared = shared, on_change = on_change }))
+      for _, call in ipairs {
+        function() return state:update() end,
+        function() return state:wait(0) end,
+        function() return state:watch():poll(0) end,
+      } do
+        assert(topic:append("k", tostring(call)))
+        assert.equal(failure, select(2, pcall(call)))
+      end
+    end)
+  end
+end)

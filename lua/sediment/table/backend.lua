@@ -1,5 +1,7 @@
 -- The contract between state tables and a log. The adapters are local/table.lua and
 -- kafka/table/log.lua. A table asks its adapter what it can do, never which one it is.
+local failures = require "sediment.table.update.failures"
+
 local backend = {}
 
 --- Offsets that no transaction straddles. A round reads up to them.
@@ -28,13 +30,13 @@ local backend = {}
 --- The configs and their version, unless that is the given one. It makes no request.
 ---@field changed_config fun(topic: any, version: any): table?, any
 --- Returns false if the number of partitions has changed. `shown(p)` is the published position.
---- With `may_omit`, the cut is empty if reading to the end is just as atomic.
+--- With `may_omit`, the cut is empty if reading to the end is just as atomic. It may also raise.
 ---@field cut fun(tbl: table, count: integer, shown: function, may_omit?: boolean): ...
 --- Whether a round that began at `positions` and failed must hide the records that it has applied.
 ---@field hides_partial_round fun(tbl: table, positions: table, has_raised?: boolean): boolean
 --- Stops before `to`. With `latest`, it returns only the last record of each key.
---- It may call a sixth argument each second while it waits for the network. A seventh is an
---- allowance (allowance.lua), which only a log with `timeout_ms` gets.
+--- It may call a sixth argument each second while it waits for the network. A seventh is a longer
+--- timeout (update/fetch_timeout.lua), which only a log with `timeout_ms` gets.
 ---@field reader fun(topic: any, p: integer, from: integer, latest: boolean, to?: integer, ...): ...
 --- Takes state, key, value, options, since and a preferred partition; returns as core.table_append.
 ---@field append function
@@ -83,11 +85,27 @@ function backend.check(log, options)
   if options.snapshot_name then expect(log, { "snapshot_open", "snapshot_begin" }, "function") end
 end
 
+--- As `log.bounds`, but raises its failure.
+---@param tbl table
+---@param p integer
+---@param read_at? number
+---@return integer start, integer log_end, integer purge_floor, integer|false cleaned_end
+function backend.bounds(tbl, p, read_at)
+  local start, log_end, floor, cleaned_end = tbl.log.bounds(tbl.topic, p, read_at)
+  if not start then failures.fail(floor, log_end) end
+  return start, log_end, floor, cleaned_end
+end
+
+--- Whether the table or its store is closed.
+---@param tbl table
+---@return boolean
+function backend.is_closed(tbl) return tbl.closed or tbl.life.closed end
+
 ---@return nil, string, string
 function backend.closed() return nil, "the table was closed during the update", "closed" end
 
 local function finish_call(tbl, ok, ...)
-  if tbl.closed or tbl.life.closed then return backend.closed() end
+  if backend.is_closed(tbl) then return backend.closed() end
   if ok then return ... end
   error(..., 0)
 end

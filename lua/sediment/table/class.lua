@@ -4,6 +4,7 @@ local atomic = require "sediment.table.rules.atomic"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
+local failures = require "sediment.table.update.failures"
 local freshness = require "sediment.table.kv.freshness"
 local methods = require "sediment.table.methods"
 local offsets = require "sediment.table.rules.returned_offsets"
@@ -35,33 +36,22 @@ function class.to_key(key, method)
   return text
 end
 
---- Checks the argument of `wait`, and returns its deadline by the monotonic clock.
----@param self table
----@param timeout_ms any
----@return number
-function class.deadline(self, timeout_ms)
-  check.timeout("wait", 1, timeout_ms, 3)
-  if timeout_ms ~= 0 or self.log.waits_on_network then self.scheduler:mode("wait", "wait", 3) end
-  return core.monotonic_ms() + (timeout_ms or math.huge)
-end
-
 --- Waits for a record that the table has not read. It may return false before the deadline, and
 --- returns "over" if the scheduler is stopping.
----@param self table
----@param deadline number
----@return boolean|"over"|nil came, string?, string?
-function class.await(self, deadline)
+---@param tbl table
+---@param deadline number by the monotonic clock
+---@return boolean|"over" came
+function class.await(tbl, deadline)
   local list, left = {}, math.max(0, deadline - core.monotonic_ms())
-  for p = 0, (self.topic:partitions() or 0) - 1 do
-    list[3 * p + 1], list[3 * p + 2] = self.topic, p
-    list[3 * p + 3] = self.ends[p] or self.positions[p] or 0
+  for p = 0, (tbl.topic:partitions() or 0) - 1 do
+    list[3 * p + 1], list[3 * p + 2] = tbl.topic, p
+    list[3 * p + 3] = tbl.ends[p] or tbl.positions[p] or 0
   end
-  local busy_ms = self.scheduler:can_yield() and list[1] and left or math.min(left, PARTITIONS_MS)
-  local came, message, code = vigil.await(self, list, left, busy_ms, self)
-  if self.closed or self.life.closed then
-    return nil, "the table was closed during the wait", "closed"
-  end
-  return came, message, code
+  local notices_partitions = tbl.scheduler:can_yield() and list[1]
+  local busy_ms = notices_partitions and left or math.min(left, PARTITIONS_MS)
+  local came, message, code = vigil.await(tbl, list, left, busy_ms, tbl)
+  failures.check_open(tbl)
+  return failures.must(came, message, code)
 end
 
 local function update_for_read(self)
@@ -169,8 +159,34 @@ local function add_expiry_methods(Table, check_open)
   end
 end
 
+local function add_update_methods(Table, check_open)
+  --- Applies the records that any process has appended since the last update. An error of `decode`,
+  --- `on_change` or an index function reaches the caller, and leaves the table consistent.
+  ---@return integer? changes the number of records applied and keys dropped
+  ---@return string? message
+  ---@return string? code `busy`, `corrupt`, `io`, `unsupported`, `unknown_topic`, `forked`
+  function Table:update()
+    check_open(self, "update")
+    if self.log.waits_on_network then self.scheduler:mode("update", "wait", 2) end
+    if self.longest_life_ms > 0 then retention.check(self) end
+    return self.run_update(self)
+  end
+
+  --- Waits for a new record in any partition, and then updates the table. Returns 0 if there was
+  --- none in time, or none that changes a key.
+  ---@param timeout_ms? integer without it, there is no limit
+  ---@return integer? changes, string? message, string? code as for `update`
+  function Table:wait(timeout_ms)
+    check_open(self, "wait")
+    check.timeout("wait", 1, timeout_ms, 2)
+    if timeout_ms ~= 0 or self.log.waits_on_network then self.scheduler:mode("wait", "wait", 2) end
+    return failures.catch(self.run_wait, self, core.monotonic_ms() + (timeout_ms or math.huge))
+  end
+end
+
 --- Gives a class the functions that only the library calls: `iterate(self, prefix)`,
---- `switch_topic(self, topic)`, and those that access, change, placement, write and watcher list.
+--- `run_update(self)`, `run_wait(self, deadline)`, `switch_topic(self, topic)`, and those that
+--- access, change, placement, write and watcher list.
 ---@param Table table
 ---@param internals table<string, function>
 function class.complete(Table, internals)
@@ -238,6 +254,7 @@ function class.new()
   end
 
   add_expiry_methods(Table, check_open)
+  add_update_methods(Table, check_open)
   ordered.add_methods(Table, check_open, class.to_key)
   return Table, check_open
 end

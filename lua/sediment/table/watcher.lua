@@ -1,10 +1,12 @@
 -- table:watch, for both kinds of table. A table provides:
 --
---   new_cursor(self, prefix)   its changes from now on (shared/cursor.lua)
+--   new_cursor(self, prefix)   its changes from now on (shared/changes/cursor.lua)
 --   refresh(self)              applies new records
 local Poller = require "sediment.scheduler.poller"
+local backend = require "sediment.table.backend"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
+local failures = require "sediment.table.update.failures"
 local kv_topic = require "sediment.table.kv.topic"
 local vigil = require "sediment.table.vigil"
 
@@ -24,48 +26,58 @@ local BLOCK_MS = 500 -- A wait that blocks notices neither added partitions nor 
 
 local RESYNC = "the file of the table %s was corrupt, so deletions may have been missed; "
   .. "discard what was derived from it: every live key is reported again"
+local CLOSED = "the watcher or its table was closed meanwhile"
+local FAR_BEHIND = "the watcher is far behind, and this phase cannot wait; poll again"
 
 ---@param tbl table
 ---@return nil, string, string
 function watcher.resync(tbl) return nil, RESYNC:format(tbl.name), "resync" end
 
+local must = failures.must
+
 local function is_closed(self) return self.closed or self.tbl.closed or self.tbl.life.closed end
 
-local function closed() return nil, "the watcher or its table was closed meanwhile", "closed" end
+local function check_open(self)
+  if is_closed(self) then failures.fail("closed", CLOSED) end
+end
 
--- Returns a change that the table already has, nothing, or nil, message, code.
+local function pace(tbl, steps)
+  if steps % STEPS_WITHOUT_YIELD == 0 and not tbl.scheduler:allows "wait" then
+    failures.fail("busy", FAR_BEHIND)
+  end
+  if tbl.pace then tbl.pace(0) end
+end
+
+-- Returns a change that the table already has, or nil.
 local function next_change(self)
   local tbl, rounds, repairs, steps = self.tbl, ROUNDS, 0, 0
-  while rounds > 0 do
-    if is_closed(self) then return closed() end
+  while rounds > 0 and repairs <= REPAIRS do
+    if is_closed(self) then check_open(self) end
     local status, key, value, offset, p = self.cursor:next()
     if key then
       if value and tbl.map and tbl.decode then value = tbl.decode(value, key, p, offset) end
       return key, value, offset, p
     end
-    if status == "resync" then return watcher.resync(tbl) end
-    steps, rounds = steps + 1, status == nil and rounds - 1 or rounds
-    if status == false then
-      local done, message, code = tbl.catch_up(tbl)
+    steps = steps + 1
+    if status == "resync" then
+      must(watcher.resync(tbl))
+    elseif status == nil then
+      rounds = rounds - 1
+    elseif status == false then
+      must(tbl.catch_up(tbl))
       repairs = repairs + 1
-      if not done or repairs > REPAIRS then return nil, message, code end
-    elseif status and steps % STEPS_WITHOUT_YIELD == 0 and not tbl.scheduler:allows "wait" then
-      return nil, "the watcher is far behind, and this phase cannot wait; poll again", "busy"
-    elseif status and tbl.pace then
-      tbl.pace(0)
+    else
+      pace(tbl, steps)
     end
   end
+  return nil
 end
 
--- The ends come before the update, so that a record between the two is not slept through.
 local function log_ends(tbl)
-  local topic, list = tbl.topic, {}
-  list.sum = tbl.log.bounds_sum(topic)
-  local count, message, code = topic:partitions()
-  if not count then return nil, message, code end
-  for p = 0, count - 1 do
-    local start, log_end, why = tbl.log.bounds(topic, p)
-    if not start then return nil, log_end, why end
+  local topic = tbl.topic
+  local list = { sum = tbl.log.bounds_sum(topic) }
+  for p = 0, must(topic:partitions()) - 1 do
+    local _, log_end = backend.bounds(tbl, p)
     list[3 * p + 1], list[3 * p + 2], list[3 * p + 3] = topic, p, log_end
   end
   return list
@@ -87,7 +99,31 @@ local function await(self, list, deadline)
   elseif tbl.log.waits_on_network then
     busy_ms = math.min(left, Poller.until_tick(1))
   end
-  return vigil.await(tbl, list, left, busy_ms, group)
+  local came, message, code = vigil.await(tbl, list, left, busy_ms, group)
+  check_open(self)
+  return must(came, message, code)
+end
+
+local function poll(self, deadline)
+  local tbl = self.tbl
+  local key, value, offset, p = next_change(self)
+  while not key do
+    if tbl.kv then kv_topic.check(tbl) end -- The update reports a failure.
+    check_open(self)
+    -- The ends come before the update, so that a record between the two is not slept through.
+    local list, ends_message, ends_code = failures.catch(log_ends, tbl)
+    check_open(self)
+    local done, message, code = tbl.refresh(tbl)
+    key, value, offset, p = next_change(self)
+    if key then break end -- A failure can wait for the next call.
+    must(done, message, code)
+    must(list, ends_message, ends_code)
+    if core.monotonic_ms() >= deadline then return nil end
+    local came = await(self, list, deadline)
+    if came == "over" then deadline = 0 end
+    if came == true and tbl.pace then tbl.pace(WAKE_UP_BYTES) end
+  end
+  return key, value, offset, p
 end
 
 --- Returns the next change: its key, the new value or nil for a deletion, and the offset and
@@ -101,27 +137,7 @@ function Watcher:poll(timeout_ms)
   if is_closed(self) then error("use after close: the table or its store is closed", 2) end
   check.timeout("poll", 1, timeout_ms, 2)
   if timeout_ms ~= 0 or tbl.log.waits_on_network then tbl.scheduler:mode("poll", "wait", 2) end
-  local deadline = core.monotonic_ms() + (timeout_ms or math.huge)
-  local key, value, offset, p = next_change(self)
-  while not (key or value) do
-    if tbl.kv then kv_topic.check(tbl) end -- The update reports a failure.
-    if is_closed(self) then return closed() end
-    local list, message, code = log_ends(tbl)
-    if is_closed(self) then return closed() end
-    local done, why, its_code = tbl.refresh(tbl)
-    key, value, offset, p = next_change(self)
-    if key or value then break end
-    if not done then return nil, why, its_code end
-    if not list then return nil, message, code end
-    if core.monotonic_ms() >= deadline then return nil end
-    local came
-    came, message, code = await(self, list, deadline)
-    if came == nil and not is_closed(self) then return nil, message, code end
-    if came == "over" then deadline = 0 end
-    if came == true and tbl.pace then tbl.pace(WAKE_UP_BYTES) end
-    if is_closed(self) then return closed() end
-  end
-  return key, value, offset, p
+  return failures.results(pcall(poll, self, core.monotonic_ms() + (timeout_ms or math.huge)))
 end
 
 --- May be called again. A `poll` in another coroutine returns `closed`.
@@ -154,8 +170,8 @@ end
 
 --- Gives a class of tables the method `watch`.
 ---@param class table
----@param check_open function
-function watcher.add_to(class, check_open)
+---@param check_table function
+function watcher.add_to(class, check_table)
   ---@class sediment.table
   local Table = class
 
@@ -163,7 +179,7 @@ function watcher.add_to(class, check_open)
   ---@param options? { prefix?: string }
   ---@return sediment.watcher
   function Table:watch(options)
-    check_open(self, "watch")
+    check_table(self, "watch")
     return new(self, check.options("watch", 1, options, OPTIONS).prefix or "")
   end
 end
@@ -171,7 +187,8 @@ end
 --- Releases the files that the table's watchers keep mapped.
 ---@param tbl table
 function watcher.release_all(tbl)
-  for each in pairs(tbl.watchers and tbl.watchers.open or {}) do each.cursor:close() end
+  if not tbl.watchers then return end
+  for each in pairs(tbl.watchers.open) do each.cursor:close() end
 end
 
 return watcher

@@ -90,7 +90,7 @@ function survivors.read(store, query)
   if winners and query.at then
     local log = call.is_local(store) and core or require("sediment.kafka.table").log
     local source = { log = log, topic = topic, name = query.topic }
-    must(history.verify(source, must(topic:partitions()), query.at.time, log.now(store)))
+    history.verify(source, must(topic:partitions()), query.at.time, log.now(store))
   end
   return winners
 end

@@ -1,8 +1,7 @@
 -- How far one update of a cluster's table reads. It stops at offsets that no transaction straddles
 -- (kafka/table/boundary.lua), so that each becomes visible all at once.
-local backend = require "sediment.table.backend"
 local core = require "sediment.core"
-local transient = require "sediment.base.transient"
+local failures = require "sediment.table.update.failures"
 
 local cut = {}
 
@@ -12,35 +11,36 @@ local NO_BOUNDARY = "topic %s has an open transaction, and atomic_tables is set;
 -- After a failed search, the next ones are short, so that an open transaction delays a table once.
 local has_failed = setmetatable({}, { __mode = "k" })
 
-local function is_closed(tbl) return tbl.closed or tbl.life.closed end
+local function resume(tbl, ...)
+  failures.check_open(tbl)
+  failures.must(...)
+  return ...
+end
 
 --- Returns false if the number of partitions has changed.
 ---@param tbl table
 ---@param count integer of partitions
 ---@param position_of fun(p: integer): integer|false|nil how far the table shows a partition
----@return sediment.table.cut|false|nil, string?, string?
+---@return sediment.table.cut|false
 function cut.take(tbl, count, position_of)
   local positions, taken_ms = {}, core.monotonic_ms()
-  local is_required = tbl.log.is_atomic(tbl.store)
   for p = 0, count - 1 do positions[p + 1] = position_of(p) or 0 end
+  local is_required = tbl.log.is_atomic(tbl.store)
   local patience_ms = has_failed[tbl] and not is_required and RETRY_MS or PATIENCE_MS
-  local found, log_ends, code = tbl.log.boundary(tbl.topic, positions, patience_ms)
-  local is_idle = found and table.concat(found, " ") == table.concat(positions, " ")
-  if found and not (is_idle or is_closed(tbl)) then
+  local found, log_ends = resume(tbl, tbl.log.boundary(tbl.topic, positions, patience_ms))
+  if not found then
+    if is_required then failures.transient("busy", NO_BOUNDARY:format(tbl.name)) end
+    has_failed[tbl] = true
+    return { log_ends = {}, taken_ms = taken_ms }
+  end
+  local has_records = table.concat(found, " ") ~= table.concat(positions, " ")
+  if has_records then
     -- A transaction may also have written to a partition that was added meanwhile.
-    local latest_count, message, its_code = tbl.topic:partitions()
-    if not latest_count then return nil, message, its_code end
-    if latest_count ~= count and not is_closed(tbl) then return false end
+    if resume(tbl, tbl.topic:partitions()) ~= count then return false end
+    has_failed[tbl] = false
   end
-  if is_closed(tbl) then return backend.closed() end
-  if found == nil then return nil, log_ends, code end
-  if not found and is_required then
-    return transient.fail(NO_BOUNDARY:format(tbl.name), "busy")
-  end
-  if not is_idle then has_failed[tbl] = not found end
-  local offsets = found or {}
-  offsets.log_ends, offsets.taken_ms = found and log_ends or {}, taken_ms
-  return offsets
+  found.log_ends, found.taken_ms = log_ends or {}, taken_ms
+  return found
 end
 
 return cut

@@ -6,6 +6,7 @@
 --   identify(store, name, ms)   the cluster id, if the topic exists
 local core = require "sediment.core"
 local durable = require "sediment.kafka.table.durable"
+local failures = require "sediment.table.update.failures"
 local fields = require "sediment.table.fields"
 local identity = require "sediment.kafka.table.cluster_ids"
 local kafka_core = require "sediment.kafka.core"
@@ -19,7 +20,10 @@ local transient = require "sediment.base.transient"
 local offline = {}
 
 local CATCH_UP_MS = 2000 -- After this, a table that follows leaves the rest to the background.
+local NO_FILE = "state_dir has no saved file for it"
 local UNSAVED = "cannot open the table %s offline: %s; %s"
+
+local must = failures.must
 
 local function remember(tbl, is_offline)
   local writer = tbl.log.writer(tbl.store)
@@ -31,24 +35,18 @@ end
 -- Readers keep the old cluster's contents until the new ones are complete. The old map is left to
 -- the collector, since other coroutines may be using it.
 local function switch_cluster(tbl, id)
-  local map, message, code =
-    snapshots.map_open_named(tbl.log.writer(tbl.store), id, tbl.name)
-  if map == nil then return nil, message, code end
+  local map = must(snapshots.map_open_named(tbl.log.writer(tbl.store), id, tbl.name))
   if map then map:attach_any() end
-  local fresh
-  fresh, message, code = open_shared(fields.new(tbl, tbl.topic),
-    { ordered = tbl.ordered, map = map, until_ms = tbl.until_ms })
-  if not fresh then return nil, message, code end
+  local options = { ordered = tbl.ordered, map = map, until_ms = tbl.until_ms }
+  local fresh = must(open_shared(fields.new(tbl, tbl.topic), options))
   if tbl.closed or not fresh.source then
     fresh:close()
-    message = "the table " .. tbl.name .. " is being rebuilt for another cluster"
-    return transient.fail(message, "busy")
+    failures.transient("busy", "the table " .. tbl.name .. " is being rebuilt for another cluster")
   end
   tbl.map, tbl.source, tbl.overlay = fresh.map, fresh.source, fresh.overlay
   tbl.writable, tbl.partitions = fresh.writable, fresh.partitions
   tbl.buffer, tbl.ends, tbl.verified = tbl.source == tbl.map and tbl.buffer, {}, {}
   tbl.unreported, tbl.offline.id, fresh.closed = tbl.unreported + 1, id, true
-  return true
 end
 
 ---@class sediment.table.offline
@@ -58,27 +56,31 @@ end
 local Offline = {}
 Offline.__index = Offline
 
+local function update(self, tbl, finish)
+  local id, message, code = tbl.log.identify(tbl.store, tbl.name)
+  failures.check_open(tbl)
+  if code == "unknown_topic" then
+    tbl.was_deleted, tbl.overlay = tbl.map and select(3, tbl.map:count()) or false, false
+  end
+  if must(id, message, code) ~= self.id then switch_cluster(tbl, id) end
+  return must(tbl.driver(tbl, finish))
+end
+
+local function save(self, tbl)
+  if not tbl.writable or tbl.closed or not durable.maintain(tbl) then return end
+  if tbl.closed or tbl.life.closed then return end
+  local saved, message, code = remember(tbl, true)
+  if not saved then self.note, self.note_code = message, code end
+end
+
 --- Takes the place of the table's driver.
 ---@param tbl table
 ---@param finish boolean
 ---@return true?, string?, string?
 function Offline:update(tbl, finish)
-  local id, message, code = tbl.log.identify(tbl.store, tbl.name)
-  if tbl.closed or tbl.life.closed then
-    return nil, "the table was closed during the update", "closed"
-  end
-  if code == "unknown_topic" then
-    tbl.was_deleted, tbl.overlay = tbl.map and select(3, tbl.map:count()) or false, false
-  end
-  local done = id
-  if id and id ~= self.id then done, message, code = switch_cluster(tbl, id) end
-  if done then done, message, code = tbl.driver(tbl, finish) end
+  local done, message, code = failures.catch(update, self, tbl, finish)
   self:note_result(code)
-  if done and tbl.writable and not tbl.closed and durable.maintain(tbl) then
-    if tbl.closed or tbl.life.closed then return true end
-    local saved, why, its_code = remember(tbl, true)
-    if not saved then self.note, self.note_code = why, its_code end
-  end
+  if done then save(self, tbl) end
   return done, message, code
 end
 
@@ -118,37 +120,36 @@ local function open_saved(writer, name, options)
   local dir, message, code = snapshots.state_store(writer)
   if not dir and code ~= "not_found" then return nil, message end
   local id = dir and identity.recall(dir, kafka_core.life(writer).path, name)
-  local map
-  if id then map, message = snapshots.map_open_named(writer, id, name) end
-  if not map then return nil, id and message or "state_dir has no saved file for it" end
-  local usable, why = map:attach_any()
-  if usable and options.ordered and not map:is_ordered() then
-    usable, why = nil, "it was saved without the ordered option"
-  end
-  if usable then return map, id end
+  if not id then return nil, NO_FILE end
+  local map, why = snapshots.map_open_named(writer, id, name)
+  if not map then return nil, why or NO_FILE end
+
+  local is_usable, problem = map:attach_any()
+  if is_usable and (map:is_ordered() or not options.ordered) then return map, id end
   map:close()
-  return nil, why
+  return nil, is_usable and "it was saved without the ordered option" or problem
 end
 
-local function open_offline(log, scheduler, store, name, options)
+-- Adds the topic, the map and the offline state to the options.
+local function prepare(log, store, name, options)
   local writer = log.writer(store)
   local saved, id_or_reason = open_saved(writer, name, options)
   local id, message, code = log.identify(store, name, outage.patience_ms(writer, saved ~= nil))
   local is_away = outage.note(writer, code)
   if not id and not (saved and is_away) then
     if saved then saved:close() end
-    return nil, is_away and UNSAVED:format(name, id_or_reason, message) or message, code
+    failures.fail(code, is_away and UNSAVED:format(name, id_or_reason, message) or message)
   end
-  local map = saved
-  if not saved then map, message, code = snapshots.map_open_named(writer, id, name) end
-  if map == nil then return nil, message, code end
-  if map and not saved then map:attach_any() end
-  options.topic, message, code = log.handle(store, name)
-  if not options.topic then return nil, message, code end
-  options.map, options.is_saved = map, saved ~= nil
-  options.until_ms = saved and options.follow and core.monotonic_ms() + CATCH_UP_MS
-  options.offline_state = setmetatable({ id = saved and id_or_reason or id, is_away = is_away }, Offline)
-  return state_table.open(log, scheduler, store, name, options)
+  if saved then
+    options.map, options.is_saved, id = saved, true, id_or_reason
+    options.until_ms = options.follow and core.monotonic_ms() + CATCH_UP_MS
+  else
+    options.map = must(snapshots.map_open_named(writer, id, name))
+    if options.map then options.map:attach_any() end
+  end
+  options.topic = must(log.handle(store, name))
+  options.offline_state = setmetatable({ id = id, is_away = is_away }, Offline)
+  return true
 end
 
 --- As state_table.open.
@@ -159,7 +160,11 @@ end
 ---@param options table
 ---@return sediment.table?, string?, string?
 function offline.open(log, scheduler, store, name, options)
-  if options.offline then return open_offline(log, scheduler, store, name, options) end
+  if options.offline then
+    local is_ready, message, code = failures.catch(prepare, log, store, name, options)
+    if not is_ready then return nil, message, code end
+    return state_table.open(log, scheduler, store, name, options)
+  end
   local tbl, message, code = state_table.open(log, scheduler, store, name, options)
   local shared = options.shared and keyed.unwrap(tbl)
   -- A later run may ask for `offline`.

@@ -5,9 +5,10 @@
 -- to one of those, the key is in `unsettled` until the end of the update reads that from the log.
 --
 -- Callbacks may raise or yield. They therefore run before anything changes, except on_change,
--- which runs after everything has.
+-- which runs after everything has. After each, the update checks that it still has the lock.
 local core = require "sediment.core"
 local expiry = require "sediment.table.rules.expiry"
+local failures = require "sediment.table.update.failures"
 local invalidation = require "sediment.table.memory.invalidation"
 local lookahead = require "sediment.table.memory.lookahead"
 local origins = require "sediment.table.memory.origins"
@@ -92,11 +93,13 @@ local function show(tbl, key, value, text, p, offset, timestamp, deadline)
   return old
 end
 
-local function notify(tbl, key, value, old, is_expiry)
+local function notify(update, key, value, old, is_expiry)
+  local tbl = update.tbl
   if tbl.cursors then
     for cursor in pairs(tbl.cursors) do cursor:push(key, value, is_expiry) end
   end
   if tbl.on_change then tbl.on_change(key, value, old) end
+  if update.is_over then lock.check(update) end
 end
 
 local function had_expired(tbl, key, timestamp, deadline)
@@ -110,7 +113,8 @@ local function remove_expired(update, key, timestamp, deadline)
   local tbl = update.tbl
   if not had_expired(tbl, key, timestamp, deadline) then return end
   prepare(tbl, key, nil)
-  if not update.is_over then notify(tbl, key, nil, show(tbl, key, nil), true) end
+  lock.check(update)
+  notify(update, key, nil, show(tbl, key, nil), true)
 end
 
 local function set_versions(tbl, key, list, version)
@@ -125,19 +129,17 @@ end
 local function change(update, key, text, version, deadline)
   local tbl = update.tbl
   if tbl.pace then lock.pace(update, 0) end
-  if update.is_over then return end
   if text and (tbl.on_change or tbl.cursors) then
     remove_expired(update, key, version.timestamp, deadline)
-    if update.is_over then return end
   end
   local p, offset = version.partition, version.offset
   local value = prepare(tbl, key, text, p, offset)
-  if update.is_over then return end
+  lock.check(update)
   local old = show(tbl, key, value, text, p, offset, version.timestamp, deadline)
   tbl.unsettled[key] = nil
   if value == old then return end
   tbl.changes = tbl.changes + 1
-  notify(tbl, key, value, old)
+  notify(update, key, value, old)
 end
 
 --- Removes a key's version in one partition.
@@ -174,11 +176,12 @@ local function version_of(p, text, offset, timestamp)
   return { partition = p, offset = offset, timestamp = timestamp, value = text ~= nil }
 end
 
+-- Whether a list of versions says more than the key's value does.
+local function is_needed(list, value) return list[2] ~= nil or list[1] ~= nil and value == nil end
+
 -- A value that cannot be decoded stops the table, unless something later replaces it.
-local function pass_over(update, key, version, failure)
-  if lookahead.is_replaced(update, key, version) then
-    return update.is_over or hide(update.tbl, key, version)
-  end
+local function skip_malformed(update, key, version, failure)
+  if lookahead.is_replaced(update, key, version) then return hide(update.tbl, key, version) end
   update.tbl.malformed = update.tbl.encode and failure
   error(failure, 0)
 end
@@ -195,7 +198,7 @@ end
 ---@return boolean
 function contents.apply(update, p, key, text, offset, timestamp, deadline)
   local tbl = update.tbl
-  local is_spread = tbl.partitions > 1
+  local is_spread, is_observed = tbl.partitions > 1, tbl.on_change or tbl.cursors
   if is_spread and text and contents.forgotten_in(tbl, key, p, timestamp) then return false end
   local version, list
   if tbl.versions[key] or is_spread and (contents.locate(tbl, key) or p) ~= p then
@@ -203,32 +206,37 @@ function contents.apply(update, p, key, text, offset, timestamp, deadline)
     list = list_with(tbl, key, version)
     if versions.winner(list) ~= version then return hide(tbl, key, version, list) end
   end
-  local is_expiry
-  if tbl.on_change or tbl.cursors then
-    if text then remove_expired(update, key, timestamp, deadline) end
-    if update.is_over then return true end
-    is_expiry = not text and had_expired(tbl, key, timestamp)
+
+  if is_observed and text then remove_expired(update, key, timestamp, deadline) end
+  local is_expiry = is_observed and not text and had_expired(tbl, key, timestamp)
+  local value = text
+  if tbl.decode or tbl.indexes then
+    local ok, result = pcall(prepare, tbl, key, text, p, offset)
+    if update.is_over then lock.check(update) end
+    if not ok then
+      return skip_malformed(update, key, version_of(p, text, offset, timestamp), result)
+    end
+    value = result
   end
-  local ok, value = true, text
-  if tbl.decode or tbl.indexes then ok, value = pcall(prepare, tbl, key, text, p, offset) end
-  if update.is_over then return true end
-  if not ok then return pass_over(update, key, version_of(p, text, offset, timestamp), value) end
+
   if value == nil and not list then
-    if is_spread and home_of(tbl, key) ~= p or not tbl.home then
+    local can_forget = tbl.home and not (is_spread and home_of(tbl, key) ~= p)
+    if can_forget then -- A value that decodes to nil would also win a tie.
+      tbl.forgotten_ms = math.max(tbl.forgotten_ms, text and timestamp + 1 or timestamp)
+    else
       version = version_of(p, text, offset, timestamp)
       list = list_with(tbl, key, version)
-    else -- A value that decodes to nil would also win a tie.
-      tbl.forgotten_ms = math.max(tbl.forgotten_ms, text and timestamp + 1 or timestamp)
     end
   end
   local old = show(tbl, key, value, text, p, offset, timestamp, deadline)
   if list then
-    set_versions(tbl, key, (list[2] or list[1] and value == nil) and list or nil, version)
+    set_versions(tbl, key, is_needed(list, value) and list or nil, version)
     tbl.unsettled[key] = nil
   end
   advance(tbl, p, offset)
-  local is_observed = tbl.on_change or tbl.cursors
-  if is_observed and value ~= old then notify(tbl, key, value, old, is_expiry) end
+  if value ~= old and (tbl.on_change or tbl.cursors) then
+    notify(update, key, value, old, is_expiry)
+  end
   return true
 end
 
@@ -258,36 +266,40 @@ function contents.recover(update, p, key, text, offset, timestamp, deadline)
   return contents.apply(update, p, key, text, offset, timestamp, deadline)
 end
 
-local function settle(update, key)
-  local tbl = update.tbl
-  local list = tbl.versions[key] or NONE
-  local winner = versions.winner(list) or NONE
-  local is_shown, text, deadline = visible(tbl, key) ~= nil, nil, nil
-  if is_shown and winner.value then
-    local offset, _, p = origins.get(tbl.origins, tbl.values, key)
-    if offset == winner.offset and p == winner.partition then tbl.unsettled[key] = nil end
+local function is_shown(tbl, key, version)
+  if not version.value or visible(tbl, key) == nil then return false end
+  local offset, _, p = origins.get(tbl.origins, tbl.values, key)
+  return offset == version.offset and p == version.partition
+end
+
+-- Returns false if the record has left the log.
+local function show_version(update, key, version)
+  local text, headers, code
+  if version.value then
+    text, headers, code = lookahead.fetch(update.tbl, key, version.partition, version.offset)
+    lock.check(update)
+    if not failures.must(text, headers, code) then return false end
   end
-  if tbl.unsettled[key] and winner.value then
-    local headers, code
-    text, headers, code = lookahead.fetch(tbl, key, winner.partition, winner.offset)
-    if not text then return text, code and headers, code end
-    deadline = headers and core.deadline(headers)
-  end
-  if tbl.unsettled[key] then change(update, key, text, winner, deadline) end
-  local is_plain = not list[1] or (not list[2] and tbl.values[key] ~= nil)
-  if is_plain and not update.is_over then tbl.versions[key] = nil end
+  change(update, key, text, version, headers and core.deadline(headers))
   return true
 end
 
 --- Shows the winner of each unsettled key. Returns false if the log has changed meanwhile.
 ---@param update table
----@return boolean?, string?, string?
+---@return boolean
 function contents.settle(update)
-  for key in pairs(update.tbl.unsettled) do
-    local done, message, code = settle(update, key)
-    if not done or update.is_over then return done, message, code end
+  local tbl = update.tbl
+  for key in pairs(tbl.unsettled) do
+    local list = tbl.versions[key] or NONE
+    local winner = versions.winner(list) or NONE
+    if is_shown(tbl, key, winner) then
+      tbl.unsettled[key] = nil
+    elseif not show_version(update, key, winner) then
+      return false
+    end
+    if not is_needed(list, tbl.values[key]) then tbl.versions[key] = nil end
   end
-  update.tbl.unsettled = {}
+  tbl.unsettled = {}
   return true
 end
 

@@ -15,6 +15,7 @@ local class = require "sediment.table.class"
 local contents = require "sediment.table.memory.contents"
 local deadlines = require "sediment.table.rules.deadlines"
 local errors = require "sediment.base.errors"
+local failures = require "sediment.table.update.failures"
 local history = require "sediment.table.memory.history"
 local iterator = require "sediment.table.memory.iterator"
 local invalidation = require "sediment.table.memory.invalidation"
@@ -40,46 +41,24 @@ local PAST_STATE = "the table was opened with the option at, so it cannot change
 local function save(job) return table_snapshot.save(job.tbl) end
 local function save_due(job) table_snapshot.save_due(job.tbl) end
 
---- Reads what has come since. Durable or not, what other processes have appended counts. Does the reading on the calling thread, in a Lua
---- loop: `decode`, `on_change` and the functions of indexes may yield, and what they raise goes through to the caller and leaves the table
---- in order. One update at a time: from inside a callback, or in another coroutine while one yields, it changes nothing and answers `busy`.
----@return integer? changes number of records applied and keys dropped
----@return string? message
----@return string? code `busy`, `corrupt`, `io`, `unsupported`, `unknown_topic`, `forked`
-function Table:update()
-  check_open(self, "update")
-  if self.log.waits_on_network then self.scheduler:mode("update", "wait", 2) end
-  retention.check(self)
-  return lock.take(self, update)
-end
-
 local function wait_for_news(self, deadline)
-  while true do
-    local came, message, code = self.topic:partitions()
-    if came and table_snapshot.is_of_other_topic(self, came) then return true end
-    if came then came, message, code = class.await(self, deadline) end
-    if came ~= false or core.monotonic_ms() >= deadline then return came, message, code end
-  end
+  repeat
+    if table_snapshot.is_of_other_topic(self, failures.must(self.topic:partitions())) then return true end
+    local came = class.await(self, deadline)
+    if came then return came end
+  until core.monotonic_ms() >= deadline
+  return false
 end
 
---- Waits until something new is in any partition of the topic, whoever appended it, and reads it as `update` does. 0: nothing came in time,
---- or nothing that changes a key.
----@param timeout_ms? integer without, for ever, but for Ctrl-C
----@return integer? changes
----@return string? message
----@return string? code as update's
-function Table:wait(timeout_ms)
-  check_open(self, "wait")
-  local deadline = class.deadline(self, timeout_ms)
-  if self.time then return nil, PAST_STATE, "unsupported" end
-  if lock.holder(self) and not lock.can_wait(self) then return nil, lock.TAKEN, "busy" end
+local function run_wait(self, deadline)
+  if self.time then failures.fail("unsupported", PAST_STATE) end
+  if lock.holder(self) and not lock.can_wait(self) then failures.fail("busy", lock.TAKEN) end
   while true do
-    local came, message, code = wait_for_news(self, deadline)
+    local came, message, code = failures.catch(wait_for_news, self, deadline)
     self.was_deleted = self.was_deleted or code == "unknown_topic"
-    if came == nil then return nil, message, code end
-    if came ~= true then return 0 end
-    came, message, code = lock.take(self, update)
-    if came ~= 0 or not self.scheduler:can_yield() or core.monotonic_ms() >= deadline then return came, message, code end
+    if failures.must(came, message, code) ~= true then return 0 end
+    local changes = failures.must(lock.take(self, update))
+    if changes ~= 0 or not self.scheduler:can_yield() or core.monotonic_ms() >= deadline then return changes end
   end
 end
 
@@ -206,7 +185,7 @@ end
 
 local function apply_next(job, p, key, value, offset, timestamp, deadline)
   local self = job.tbl
-  if not contents.apply(job, p, key, value, offset, timestamp, deadline) or job.is_over then return false end
+  if not contents.apply(job, p, key, value, offset, timestamp, deadline) then return false end
   self.checked[p], self.ends[p] = offset + 1, offset + 1
   return true
 end
@@ -312,6 +291,7 @@ class.complete(Table, {
   versions_of = contents.versions, forgotten_in = contents.forgotten_in,
   before_write = before_write, apply_own = apply_own, is_inside = lock.is_inside,
   read_on = read_on, refresh = read_on, switch_topic = switch_topic, new_cursor = Cursor.new,
+  run_update = read_on, run_wait = run_wait,
 })
 
 -- Adds the fields of a table in memory to those that all tables have; see fields.lua.
@@ -336,8 +316,7 @@ end
 
 local function begin_in_past(job, n)
   local self = job.tbl
-  local records, positions, code = history.read(self, n, self.time, self.log.now(self.store))
-  if not records then return nil, positions, code end
+  local records, positions = history.read(self, n, self.time, self.log.now(self.store))
   self.home = { partitioner = "murmur2", partitions = 1 }      -- Each key comes once, so none has versions to compare.
   for key, r in pairs(records) do
     if self.pace then lock.pace(job, #r.value) end
@@ -351,15 +330,13 @@ end
 -- The first reading. What the snapshot has is told first.
 local function begin(job)
   local self = job.tbl
-  local n, message, code = self.topic:partitions()
-  if not n then return nil, message, code end
+  local n = failures.must(self.topic:partitions())
   if self.time then return begin_in_past(job, n) end
   if self.snapshot_name then table_snapshot.restore(self, n) end
-  local done
-  done, message, code = update(job)
+  update(job)
   self.has_lossy_values = false
-  if done then table_snapshot.tell_vanished(self) end
-  return done, message, code
+  table_snapshot.tell_vanished(self)
+  return true
 end
 
 return function(fields, options)

@@ -1,4 +1,5 @@
 -- Reads of an in-memory table that do not move its position.
+local failures = require "sediment.table.update.failures"
 local record_size = require "sediment.topic.record_size"
 local lock = require "sediment.table.update.lock"
 local versions = require "sediment.table.rules.versions"
@@ -21,21 +22,29 @@ function lookahead.fetch(tbl, key, p, offset)
   return found == offset and its_key == key and value or false, headers
 end
 
--- A read that fails only leaves a replacement unnoticed.
-local function unread_versions(update, p)
-  local tbl, found = update.tbl, {}
-  local start = tbl.log.bounds(tbl.topic, p)
-  local from = start and math.max(start, tbl.starts[p] and tbl.positions[p] or 0)
-  local reader = from and tbl.log.reader(tbl.topic, p, from, false)
-  if not reader then return found end
+local function collect(reader, update, p, found)
   for offset, key, value, timestamp, headers in reader.next, reader do
     if key then
       found[key] = { partition = p, offset = offset, timestamp = timestamp, value = value ~= nil }
     end
-    if tbl.pace then lock.pace(update, record_size(key, value, headers)) end
+    if update.tbl.pace then lock.pace(update, record_size(key, value, headers)) end
   end
-  reader:close()
+end
+
+-- A read that fails only leaves a replacement unnoticed.
+local function unread_versions(update, p)
+  local tbl, found = update.tbl, {}
+  local from = tbl.log.bounds(tbl.topic, p)
+  if from and tbl.starts[p] then from = math.max(from, tbl.positions[p] or 0) end
+  local reader = from and tbl.log.reader(tbl.topic, p, from, false)
+  if reader then failures.with_reader(reader, collect, update, p, found) end
+  lock.check(update)
   return found
+end
+
+local function replaces(later, version)
+  if later.partition == version.partition then return later.offset > version.offset end
+  return versions.beats(later, version)
 end
 
 --- Whether a record that the table has yet to apply replaces this version.
@@ -44,12 +53,11 @@ end
 ---@param version sediment.table.version
 ---@return boolean
 function lookahead.is_replaced(update, key, version)
-  update.unread = update.unread or {}
+  local unread = update.unread or {}
+  update.unread = unread
   for p = 0, update.tbl.partitions - 1 do
-    update.unread[p] = update.unread[p] or unread_versions(update, p)
-    local later = update.unread[p][key]
-    if later and p == version.partition and later.offset > version.offset then return true end
-    if later and p ~= version.partition and versions.beats(later, version) then return true end
+    unread[p] = unread[p] or unread_versions(update, p)
+    if unread[p][key] and replaces(unread[p][key], version) then return true end
   end
   return false
 end

@@ -5,6 +5,7 @@
 -- The record lies at or below the purge floor, which need not have moved. So the table keeps going
 -- round its keys, a bounded number in each second.
 local expiry = require "sediment.table.rules.expiry"
+local lock = require "sediment.table.update.lock"
 local lookahead = require "sediment.table.memory.lookahead"
 local origins = require "sediment.table.memory.origins"
 local table_snapshot = require "sediment.table.memory.snapshot"
@@ -68,7 +69,10 @@ function reclaimed.has_any(update, p, floor)
   if config then search.has_expiry, search.config_version = config["key.expiry"], version end
   if not search.has_expiry then return false end
   if tbl.saved and tbl.cursors then table_snapshot.recall_all(tbl) end
-  return not update.is_over and step(tbl, p, search)
+  lock.check(update)
+  local has_any = step(tbl, p, search)
+  lock.check(update)
+  return has_any
 end
 
 return reclaimed

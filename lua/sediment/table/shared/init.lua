@@ -8,6 +8,7 @@ local compiled = require "sediment.topic.compiled"
 local core = require "sediment.core"
 local deadlines = require "sediment.table.rules.deadlines"
 local errors = require "sediment.base.errors"
+local failures = require "sediment.table.update.failures"
 local fields = require "sediment.table.fields"
 local freshness = require "sediment.table.kv.freshness"
 local iterator = require "sediment.table.shared.iterator"
@@ -197,56 +198,45 @@ function Table:offset(p)
   return nil, "there is no partition " .. tostring(p) .. " in the table", "unknown_partition"
 end
 
-function Table:update()
-  check_open(self, "update")
-  if self.log.waits_on_network then self.scheduler:mode("update", "wait", 2) end
-  retention.check(self)
+local function run_update(self)
   local changes, message, code = update(self, not self.scheduler.host.spawn)
   if not (changes and self.feed and self.feed.has_missed) then return changes, message, code end
   self.feed.has_missed = false
   return watcher.resync(self)
 end
 
--- Returns false if the topic was deleted.
 local function read_ends(self)
-  local count, message, code = self.topic:partitions()
-  if code == "unknown_topic" then return false end
-  if not count then return nil, message, code end
-  for p = 0, count - 1 do
-    local start, log_end, why = self.log.bounds(self.topic, p)
-    if not start then return nil, log_end, why end
-    self.ends[p] = log_end
+  for p = 0, failures.must(self.topic:partitions()) - 1 do
+    self.ends[p] = select(2, backend.bounds(self, p))
   end
   return true
 end
 
+local function try_to_read_ends(self) return failures.catch(read_ends, self) end
+
 -- The ends come before the update, so that a record between the two is not slept through.
 local function poll(self)
-  local exists, message, code = backend.unless_closed(self, read_ends)
-  if exists then return Table.update(self) end
-  if exists == false then return update(self) end
+  local done, message, code = backend.unless_closed(self, try_to_read_ends)
+  if done then return failures.must(run_update(self)) end
+  if code == "unknown_topic" then return failures.must(update(self)) end
   if self.offline then self.offline:note_result(code) end
-  return nil, message, code
+  failures.fail(code, message)
 end
 
 local function total_changes(self)
   return self.changes + (self.writable and self.map:history() or 0)
 end
 
-function Table:wait(timeout_ms)
-  check_open(self, "wait")
-  local deadline = class.deadline(self, timeout_ms)
+local function run_wait(self, deadline)
   local before = self.kv and total_changes(self)
   while true do
-    local result, message, code = poll(self)
+    local changes = poll(self)
     -- All requests share a kv, and another may have taken the count.
-    if result == 0 and before and not (self.closed or self.life.closed) then
-      result = math.abs(total_changes(self) - before)
+    if changes == 0 and before and not backend.is_closed(self) then
+      changes = math.abs(total_changes(self) - before)
     end
-    if result ~= 0 or core.monotonic_ms() >= deadline then return result, message, code end
-    local came, why, its_code = class.await(self, deadline)
-    if came == nil then return nil, why, its_code end
-    if came == "over" then deadline = 0 end
+    if changes ~= 0 or core.monotonic_ms() >= deadline then return changes end
+    if class.await(self, deadline) == "over" then deadline = 0 end
   end
 end
 
@@ -348,6 +338,7 @@ class.complete(Table, {
   forgotten_in = forgotten_in, before_write = before_write, apply_own = apply_own,
   read_on = read_on, refresh = refresh, catch_up = repair, driver = driver, is_inside = is_inside,
   switch_topic = switch_topic, new_cursor = new_cursor, holds = holds, get_private = get_uncached,
+  run_update = run_update, run_wait = run_wait,
 })
 
 -- An offline table starts with its saved file, and needs no update to succeed.

@@ -1,7 +1,9 @@
 -- Moves a table's callbacks out of background work that never ends, where nginx would not free what
--- they allocate (Scheduler:isolate). The holder of the turn lends it to the new coroutine.
+-- they allocate (Scheduler:isolate). The holder of the lock lends it to the new coroutine.
 local Scheduler = require "sediment.scheduler"
+local backend = require "sediment.table.backend"
 local core = require "sediment.core"
+local failures = require "sediment.table.update.failures"
 local lock = require "sediment.table.update.lock"
 
 local isolation = {}
@@ -27,39 +29,41 @@ function isolation.is_due(update)
 end
 
 local function run_once(update, f, a, b, c)
-  local ok, result, message, code = true, nil, lock.TAKEN, "busy" ---@type boolean, any, any, any
+  local tbl, thread, request = update.tbl, update.thread, update.request
+  local ok, result
   local function call()
-    if update.tbl.closed or update.tbl.life.closed then update.is_over = true end
+    if backend.is_closed(tbl) then update.is_over = true end
     if update.is_over then return end
     lock.claim(update)
     update.renew_ms = core.monotonic_ms() + Scheduler.RENEW_MS
-    ok, result, message, code = pcall(f, update, a, b, c)
+    ok, result = pcall(f, update, a, b, c)
   end
-  local thread, request = update.thread, update.request
   local function call_and_hand_back()
     call()
     update.thread, update.request = thread, request
   end
-  local _, _, failure = update.tbl.scheduler:isolate(call_and_hand_back, true)
+  local _, _, failure = tbl.scheduler:isolate(call_and_hand_back, true)
   if failure == "busy" then call() end -- Using more memory is better than falling behind.
   update.renew_ms = nil
   if failure == "script" then
     update.is_over = true
     error(EXITED, 0)
   end
-  if not ok then error(result, 0) end
-  return result, message, code
+  if ok == false then error(result, 0) end
+  lock.check(update)
+  if not ok then failures.fail("busy", lock.TAKEN) end -- The host has not run it.
+  return result
 end
 
---- Returns three results of `f(update, a, b, c)`, or `busy` if the job has ended before its call.
+--- Returns the first result of `f(update, a, b, c)`.
 ---@param update table
 ---@param f function
----@return any, any, any
+---@return any
 function isolation.run(update, f, a, b, c)
-  if not isolation.is_needed(update) then return f(update, a, b, c) end
-  local result, message, code
-  repeat result, message, code = run_once(update, f, a, b, c) until result ~= isolation.MORE
-  return result, message, code
+  if not isolation.is_needed(update) then return (f(update, a, b, c)) end
+  local result
+  repeat result = run_once(update, f, a, b, c) until result ~= isolation.MORE
+  return result
 end
 
 return isolation

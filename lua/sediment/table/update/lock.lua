@@ -1,14 +1,25 @@
--- Lets one coroutine at a time change an in-memory table, so that records are applied, and
--- callbacks called, in order.
+-- Lets one coroutine at a time change an in-memory table or call a table's on_change, so that
+-- records are applied, and callbacks called, in order.
 --
--- A job is one such turn. It can be taken from a coroutine that will not resume. If that coroutine
--- resumes after all, it finds `update.is_over` set, and must change nothing more.
+-- The work under the lock is an *update*. The lock can be taken from a coroutine that will not
+-- resume. If that resumes after all, it must change nothing more, so it calls `check` after
+-- anything that can yield.
 local backend = require "sediment.table.backend"
 local core = require "sediment.core"
+local failures = require "sediment.table.update.failures"
 local fiber_id = require "sediment.scheduler.fiber_id"
 local transient = require "sediment.base.transient"
 
 local lock = {}
+
+---@class sediment.table.update : sediment.table.round
+---@field thread thread|false
+---@field fiber any
+---@field request any the host's, in which the thread runs
+---@field pauses integer odd while it lets other requests run
+---@field is_over? boolean it has lost the lock
+---@field is_following? boolean it runs in the table's background
+---@field reader? table is closed if the lock is taken from it
 
 local PAUSE_MAX_MS = 500
 
@@ -22,21 +33,26 @@ local status = rawget(coroutine, "_status") or coroutine.status
 -- Weak, since plain Lua cannot tell a dropped coroutine from one that is merely suspended.
 local holders = setmetatable({}, { __mode = "kv" })
 
--- A host may drop a coroutine without notice. It then never returns from its pause.
-local function is_abandoned(update)
+local function has_thread(update)
   if update.request then
-    if not update.tbl.scheduler.host.has_thread(update.request, update.thread) then return true end
-  elseif update.thread and status(update.thread) == "dead" then
-    return true
+    return update.tbl.scheduler.host.has_thread(update.request, update.thread)
   end
+  return not update.thread or status(update.thread) ~= "dead"
+end
+
+--- A host may drop a coroutine without notice. It then never returns from its pause.
+---@param update table
+---@return boolean
+function lock.is_abandoned(update)
+  if not has_thread(update) then return true end
   local now = core.monotonic_ms()
-  if update.pauses ~= update.seen_pauses then update.seen_pauses, update.seen_ms = update.pauses, now end
+  if update.pauses ~= update.seen_pauses then
+    update.seen_pauses, update.seen_ms = update.pauses, now
+  end
   return update.pauses % 2 == 1 and now - update.seen_ms >= PAUSE_MAX_MS
 end
 
-lock.is_abandoned = is_abandoned
-
---- Ends the current job, if there is one.
+--- Ends the current update, if there is one.
 ---@param tbl table
 function lock.revoke(tbl)
   local update = holders[tbl]
@@ -44,29 +60,32 @@ function lock.revoke(tbl)
 end
 
 ---@param tbl table
----@return table? update
+---@return sediment.table.update?
 function lock.holder(tbl)
   local update = holders[tbl]
-  if not (update and is_abandoned(update)) then return update end
+  if not (update and lock.is_abandoned(update)) then return update end
   lock.revoke(tbl)
   if update.reader then update.reader:close() end
+  return nil
 end
 
---- Whether the caller is a callback of the current job. Without a scheduler, any caller may be.
+--- Whether the caller is a callback of the current update. Without a scheduler, any caller may be.
 ---@param tbl table
 ---@return boolean
 function lock.is_inside(tbl)
-  if not holders[tbl] then return false end
-  local update = lock.holder(tbl)
-  return update ~= nil and (not tbl.pace or update.thread == coroutine.running())
+  local update = holders[tbl] and lock.holder(tbl)
+  if not update then return false end
+  return not tbl.pace or update.thread == coroutine.running()
 end
 
---- Whether the current job is executing, so that the caller is certainly one of its callbacks.
+--- Whether the current update is executing, so that the caller is certainly one of its callbacks.
 ---@param tbl table
 ---@return boolean
 function lock.is_running(tbl)
   local update = holders[tbl]
-  local now = update and update.fiber == fiber_id() and (update.thread and status(update.thread) or "running")
+  if not update or update.fiber ~= fiber_id() then return false end
+  if not update.thread then return true end
+  local now = status(update.thread)
   return now == "running" or now == "normal"
 end
 
@@ -74,23 +93,28 @@ end
 ---@return boolean
 function lock.can_wait(tbl) return tbl.scheduler:can_yield() and not lock.is_inside(tbl) end
 
---- Makes the caller the coroutine of a job.
+--- Makes the caller the coroutine of an update.
 ---@param update table
 function lock.claim(update)
   local request = update.tbl.scheduler.host.request
-  update.thread, update.fiber, update.request = coroutine.running(), fiber_id(), request and request()
+  update.thread, update.fiber = coroutine.running(), fiber_id()
+  update.request = request and request()
 end
 
 -- `update` lives until here: compiled code would let go of it once it is in the weak table.
 local function leave(update, ok, ...)
   if holders[update.tbl] == update then holders[update.tbl] = nil end
-  if update.reader then update.reader:close() end
-  if not ok then error(..., 0) end
-  return ...
+  if ok then return ... end
+  return failures.results(ok, ...)
 end
 
---- Returns the results of `work(update, ...)`, or `busy` if it cannot wait for its turn. It waits no
---- longer than the store's timeout for a job that has more time than that.
+-- Nobody waits longer than the store's timeout for an update that has more time than that.
+local function has_timed_out(tbl, waited_ms)
+  local timeout = tbl.fetch_timeout
+  return timeout and timeout:is_in_use() and waited_ms >= timeout.timeout_ms
+end
+
+--- Returns the results of `work(update, ...)` or its failure, or `busy` if it cannot wait.
 ---@param tbl table
 ---@param work function
 ---@return ...
@@ -98,13 +122,11 @@ function lock.take(tbl, work, ...)
   local since_ms
   while lock.holder(tbl) do
     if not lock.can_wait(tbl) then return nil, lock.TAKEN, "busy" end
-    local fetch_timeout, now = tbl.fetch_timeout, core.monotonic_ms()
+    local now = core.monotonic_ms()
     since_ms = since_ms or now
-    if fetch_timeout and fetch_timeout:is_in_use() and now - since_ms >= fetch_timeout.timeout_ms then
-      return transient.fail(SLOW, "timeout")
-    end
+    if has_timed_out(tbl, now - since_ms) then return transient.fail(SLOW, "timeout") end
     tbl.scheduler:sleep(1)
-    if tbl.closed or tbl.life.closed then return backend.closed() end
+    if backend.is_closed(tbl) then return backend.closed() end
   end
   local update = { tbl = tbl, thread = false, fiber = false, request = false, pauses = 0 }
   lock.claim(update)
@@ -113,7 +135,15 @@ function lock.take(tbl, work, ...)
   return leave(update, pcall(work, update, ...))
 end
 
---- Lets other requests run, if it is time to. `update.pauses` is odd meanwhile.
+--- Raises `closed` or `busy` if the update has lost the lock.
+---@param update table
+function lock.check(update)
+  if not update.is_over then return end
+  failures.check_open(update.tbl)
+  failures.fail("busy", lock.TAKEN)
+end
+
+--- Lets other requests run, if it is time to, and then calls `check`.
 ---@param update table
 ---@param bytes integer
 function lock.pace(update, bytes)
@@ -121,6 +151,7 @@ function lock.pace(update, bytes)
   update.tbl.pace(bytes)
   if update.tbl.life.closed then update.is_over = true end
   update.pauses = update.pauses + 1
+  if update.is_over then lock.check(update) end
 end
 
 return lock

@@ -8,6 +8,7 @@
 -- power leaves none that is ahead of the log.
 local Scheduler = require "sediment.scheduler"
 local core = require "sediment.core"
+local failures = require "sediment.table.update.failures"
 local lookahead = require "sediment.table.memory.lookahead"
 local origins = require "sediment.table.memory.origins"
 local saved_versions = require "sediment.table.memory.snapshot.versions"
@@ -16,6 +17,8 @@ local table_index = require "sediment.table.memory.index"
 local tasks = require "sediment.scheduler.tasks"
 
 local table_snapshot = {}
+
+local must = failures.must
 
 local ERASED = -2                                      -- as in csrc/store/snapshot/snapshot_erase.c
 
@@ -42,8 +45,8 @@ local function freeze(self, key, p, offset)
   if ok then return text end
   local message, code
   text, message, code = lookahead.fetch(self, key, p, offset)
-  if text == false then return nil, "the value of a key cannot be saved; update the table first", "busy" end
-  return text, message, code
+  if text == false then failures.fail("busy", "the value of a key cannot be saved; update the table first") end
+  return must(text, message, code)
 end
 
 local function take(self, key, value, p, offset, timestamp, deadline)
@@ -105,8 +108,7 @@ local function log_function(self, name) return self.log[name] or plain[name] end
 -- Why the table could not have gone on from a place in a partition; nil: it could. The last result is a code.
 local function obstacle_in(self, p, position, checked, start)
   local place = { position = position, checked = checked, start = start, is_empty = false, read_at = self.read_at[p] }
-  local action, bounds, code = sync.next(self, p, place, 0)
-  if not action then return bounds, code end
+  local action, bounds = sync.next(self, p, place, 0)
   if position > bounds.log_end then return "is ahead of the log, which was restored to an older state", "corrupt" end
   if start ~= bounds.start then
     return ("is older than the log start, which has moved from %.0f to %.0f"):format(start, bounds.start), "resync"
@@ -156,8 +158,9 @@ function table_snapshot.restore(self, partitions)
     if code ~= "not_found" then self.note, self.note_code = message, code end
     return
   end
-  local why
-  why, code = obstacle(self, saved, partitions)
+  local why, failure_code
+  why, code, failure_code = failures.catch(obstacle, self, saved, partitions)
+  if failure_code then why, code = code, failure_code end
   if not why then return go_on_from(self, saved) end
   self.note, self.note_code, self.has_lossy_values = "the snapshot " .. why, code, false
   if self.on_change and (code == "resync" or code == "unsupported") then self.stale = saved else saved:close() end
@@ -187,7 +190,7 @@ local function places_of(self, partitions)
   for p = 0, partitions - 1 do
     local position = self.positions[p]
     if position and (self.seen[p] or not self.starts[p]) then
-      return nil, "the last update did not finish in partition " .. p .. "; update the table first", "busy"
+      failures.fail("busy", "the last update did not finish in partition " .. p .. "; update the table first")
     end
     places[3 * p + 1], places[3 * p + 2], places[3 * p + 3] = position or -1, self.checked[p] or -1, self.starts[p] or -1
   end
@@ -198,15 +201,10 @@ local function write_all(self, writer, commit)
   local values = self.values
   for p in pairs(self.origins.rows) do
     for _, key, offset, timestamp in origins.each(self.origins, values, p) do
-      local done, message, code = freeze(self, key, p, offset)
-      if done ~= nil then done, message, code = writer:add(key, done, p, offset, timestamp, self.origins.deadlines[key]) end
-      if not done then return nil, message, code end
+      must(writer:add(key, freeze(self, key, p, offset), p, offset, timestamp, self.origins.deadlines[key]))
     end
   end
-  if self.saved then
-    local done, message, code = writer:add_rest(self.saved)
-    if not done then return nil, message, code end
-  end
+  if self.saved then must(writer:add_rest(self.saved)) end
   return (commit or writer.commit)(writer)
 end
 
@@ -216,25 +214,19 @@ function table_snapshot.is_of_other_topic(self, partitions) return self.was_dele
 local OTHER_TOPIC = "no snapshot was written: the topic was deleted and recreated since the last update"
 
 local function write(self, commit)
-  local partitions, message, code = self.topic:partitions()
-  if not partitions then return nil, message, code end
-  if table_snapshot.is_of_other_topic(self, partitions) then return nil, OTHER_TOPIC, "resync" end
+  if table_snapshot.is_of_other_topic(self, must(self.topic:partitions())) then failures.fail("resync", OTHER_TOPIC) end
   if next(self.unsettled) or next(self.edited) then
-    return nil, "the last update or write did not finish; update the table first", "busy"
+    failures.fail("busy", "the last update or write did not finish; update the table first")
   end
-  local places, schema, writer, bytes
-  places, message, code = places_of(self, self.partitions)
-  if places then schema, message, code = log_function(self, "seal")(self) end
-  if not schema then return nil, message, code end
-  writer, message, code = self.log.snapshot_begin(self.topic, self.snapshot_name, saved_versions.encode(self) .. schema, self.live, places)
-  if not writer then return nil, message, code end
-  local ok
+  local places = places_of(self, self.partitions)
+  local schema = must(log_function(self, "seal")(self))
+  local writer = must(self.log.snapshot_begin(self.topic, self.snapshot_name, saved_versions.encode(self) .. schema, self.live, places))
   self.saving = true
-  ok, bytes, message, code = pcall(write_all, self, writer, commit)
+  local ok, bytes, message, code = pcall(write_all, self, writer, commit)
   self.saving = false
   writer:close()
   if not ok then error(bytes, 0) end
-  return bytes, message, code
+  return must(bytes, message, code)
 end
 
 --- Takes the result of a snapshot that a thread was making durable. Returns false while it still is.
@@ -254,7 +246,7 @@ end
 ---@return string? code
 function table_snapshot.save(self, commit)
   table_snapshot.settle(self, true)
-  local bytes, message, code = write(self, commit)
+  local bytes, message, code = failures.catch(write, self, commit)
   self.saved_at = self.changes                         -- a failure is not tried again at the next record
   self.failure = message or false
   if bytes then self.unsaved = false end

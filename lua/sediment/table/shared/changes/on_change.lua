@@ -28,29 +28,35 @@ end
 local function must_stop(update, steps)
   local tbl = update.tbl
   if update.is_over or tbl.closed or tbl.life.closed then return true end
-  return steps % STEPS_WITHOUT_YIELD == 0 and not tbl.scheduler:allows "wait"
-    and background.defer(tbl)
+  if steps % STEPS_WITHOUT_YIELD ~= 0 or tbl.scheduler:allows "wait" then return false end
+  return background.defer(tbl)
+end
+
+-- Does a step of the cursor, unless a change is pending. Returns its status and the bytes read.
+local function find_change(update, feed)
+  if feed.pending then return true, 0 end
+  local status, key, text, offset, p = feed.cursor:next()
+  if update.is_over then lock.check(update) end
+  if key or status == "resync" then feed.pending = { key, text, offset, p } end
+  if status == "resync" then feed.has_missed = true end
+  return status, text and #text or 0
 end
 
 local function report_all(update, feed)
   local tbl, steps, repairs = update.tbl, 1, 0
   while feed.rounds > 0 and not must_stop(update, steps) do
     if isolation.is_due(update) then return isolation.MORE end
-    local status, key, text, offset, p = true, nil, nil, nil, nil
-    if not feed.pending then status, key, text, offset, p = feed.cursor:next() end
-    if update.is_over then return end
-    if key or status == "resync" then feed.pending = { key, text, offset, p } end
-    feed.has_missed = feed.has_missed or status == "resync"
-    if feed.pending and isolation.is_needed(update) then
-      return isolation.run(update, report_all, feed)
+    local status, bytes = find_change(update, feed)
+    if feed.pending then
+      if isolation.is_needed(update) then return isolation.run(update, report_all, feed) end
+      call_pending(update, feed)
     end
-    if feed.pending then call_pending(update, feed) end
     if status == nil then feed.rounds, feed.is_opening = feed.rounds - 1, false end
     if status == false then
       repairs = repairs + 1
       if repairs > REPAIRS or not tbl.catch_up(tbl) then return end
     end
-    if tbl.pace and not tbl.closed then lock.pace(update, text and #text or 0) end
+    if tbl.pace and not tbl.closed then lock.pace(update, bytes) end
     steps = steps + 1
   end
 end

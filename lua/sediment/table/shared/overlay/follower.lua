@@ -1,10 +1,11 @@
 -- Updates the overlay of a shared table whose file this process cannot write.
 --
--- A round reads each partition to its goal, and then publishes all that it has read. It is kept in
--- the overlay, so that any coroutine can continue it. A round on a cluster that has no goals ends
--- when no read has stopped within a batch.
+-- A round reads each partition to its cut, and then publishes all that it has read. The cut is kept
+-- in the overlay, so that any coroutine can continue the round. A round on a cluster that has no
+-- cut ends when no read has stopped within a batch.
 local Overlay = require "sediment.table.shared.overlay"
 local core = require "sediment.core"
+local failures = require "sediment.table.update.failures"
 local record_size = require "sediment.topic.record_size"
 local run_round = require "sediment.table.update.round"
 local same_log = require "sediment.table.update.same_log"
@@ -14,10 +15,16 @@ local versions = require "sediment.table.rules.versions"
 
 local STEP_BYTES, RECORD_BYTES, VERIFY_MS = 256 * 1024, 256, 1000
 
+---@type table
 local follower = {}
 
-local function abandon_round(round)
-  if round.overlay.round == round.cut then round.overlay.round = false end
+local must = failures.must
+
+-- Whether another coroutine has published or abandoned the round.
+local function is_outdated(round) return round.overlay.cut ~= round.cut end
+
+local function abandon(round)
+  if not is_outdated(round) then round.overlay.cut = false end
   return false
 end
 
@@ -28,117 +35,12 @@ local function reject_overlay(round)
   return false
 end
 
-function follower.read(round, p)
-  local tbl, own, goal = round.tbl, round.overlay.reading[p], round.cut[p + 1] or math.huge
-  -- Compaction has replaced a record with one past the goal.
-  if round.has_read and own.position >= goal then return abandon_round(round) end
-  round.has_read = true
-  if own.position >= goal then return true end
-  local reader, message, code = sync.reader(round, p, own.position, round.cut[p + 1])
-  if not reader then return nil, message, code end
-  while not code do
-    local offset, key, value, timestamp, headers = reader:next()
-    if round.overlay.round ~= round.cut then break end
-    if not offset and key then
-      message, code = key, value
-      break
-    elseif not offset or offset >= goal then
-      local reached = math.min(offset or reader:position() or 0, goal)
-      if reached >= own.position then own.position, own.is_partial = reached, false end
-      break
-    end
-    if offset >= own.position then -- Another coroutine may have overtaken this one.
-      local version = { partition = p, offset = offset, timestamp = timestamp, value = value }
-      version.deadline = headers and core.deadline(headers)
-      if key then round.overlay:add(key, version) end
-      if not value and tbl.partitions > 1 then
-        own.kept_since = own.kept_since or core.monotonic_ms()
-      end
-      round.overlay.stale = round.overlay.stale or versions.is_expired(version, 0, own.purge_floor)
-      own.position, own.is_empty, tbl.unreported = offset + 1, false, tbl.unreported + 1
-      own.is_partial, own.last, own.last_key = true, version, key
-    end
-    round.work = round.work + RECORD_BYTES + record_size(key, value, headers)
-    if round.work >= STEP_BYTES then
-      round.work, round.steps = 0, round.steps + 1
-      message, code = select(2, steps.pause(tbl, steps.MORE, round.steps))
-    end
-  end
-  reader:close()
-  if code then return nil, message, code end
-  return round.overlay.round == round.cut
-end
-
-local function follow_base(round, p, own)
-  local tbl = round.tbl
-  local position, checked, start, last, hash, read_ms = tbl.map:position(p)
-  if not position or start < 0 then return position ~= false end
-  if not own.base_position or round.verifies then
-    local matches, message, code = same_log.matches_file(tbl, p, last, hash)
-    if not matches then return matches, message, code end
-  end
-  if own.base_position and position > own.position then
-    tbl.unreported = tbl.unreported + position - own.position
-  end
-  if position >= own.position and tbl.log.read_at then
-    own.read_at = math.max(own.read_at or -math.huge, tbl.log.read_at(tbl, read_ms))
-  end
-  if position >= own.position then own.is_partial = false end
-  round.overlay.stale = round.overlay.stale or position ~= own.base_position
-  own.base_position, own.is_empty = position, own.is_empty and last < 0
-  own.position, own.checked = math.max(own.position, position), math.max(own.checked, checked)
-  own.start = math.max(own.start, start)
-  return true
-end
-
-local function has_last_record(round, p, own)
-  local last, last_key = own.last, own.last_key
-  if not round.verifies then return true end
-  if not last then
-    if not own.is_empty or own.position <= math.max(own.start, 0) then return true end
-    return same_log.has_none_before(round.tbl, p, own.position)
-  end
-  return same_log.has_record(round.tbl, round.overlay, p, last.offset, function(key, value, timestamp)
-    return key == last_key and value == last.value and timestamp == last.timestamp
-  end)
-end
-
--- A copy, because other coroutines advance the overlay while this one waits for the bounds.
-function follower.place(round, p)
-  local place = {}
-  for name, value in pairs(round.overlay.reading[p]) do place[name] = value end
-  return place
-end
-
-function follower.rebuild(round) return round.overlay.round == round.cut and reject_overlay(round) end
-
-function follower.advance(round, p, bounds)
-  local overlay, own = round.overlay, round.overlay.reading[p]
-  if overlay.round ~= round.cut then return false end
-  -- A record that is about to expire may have a successor past the goal.
-  local expires = bounds.start > own.start and not own.is_empty
-  if expires and bounds.log_end > (round.cut[p + 1] or math.huge) and not round.has_renewed then
-    round.has_renewed = true
-    return abandon_round(round)
-  end
-  overlay.stale = overlay.stale or bounds.start > own.start or bounds.purge_floor > own.purge_floor
-  own.start, own.position = math.max(own.start, bounds.start), math.max(own.position, bounds.start)
-  own.checked = math.max(own.checked, bounds.checked)
-  own.purge_floor = math.max(own.purge_floor, bounds.purge_floor)
-  return true
-end
-
-function follower.finish(round, p, bounds, began_ms)
-  local own = round.overlay.reading[p]
-  own.read_at, own.is_partial = began_ms, own.is_partial and own.position ~= bounds.log_end
-  return true
-end
-
+-- Returns the build of the table's file, or false if an overlay cannot be based on it.
 local function usable_build(tbl)
   tbl.map = tbl.map or tbl.log.map_open(tbl.topic) or false --[[@as any]]
   if not tbl.map then return false end
   tbl.map:attach()
-  local build = select(3, tbl.map:count()) or false
+  local build = select(3, tbl.map:count())
   if not build or build == tbl.rejected_build then return false end
   -- Only a writer can give the file its tree, and none may ever be asked to.
   if tbl.ordered and not tbl.writable and not tbl.map:is_ordered() then return false end
@@ -151,7 +53,8 @@ function follower.begin(round, count)
   local build = usable_build(tbl)
   if not tbl.overlay or tbl.overlay.build ~= build then
     tbl.overlay = Overlay.new(build and tbl.map, count, tbl.ordered)
-    tbl.overlay.build, tbl.unreported = build, tbl.unreported + (tbl.source and 1 or 0)
+    tbl.overlay.build = build
+    if tbl.source then tbl.unreported = tbl.unreported + 1 end
   end
   local overlay = tbl.overlay
   if overlay ~= round.overlay then
@@ -159,57 +62,174 @@ function follower.begin(round, count)
     round.overlay, round.wanted, round.has_renewed = overlay, overlay.rounds + 1, false
   end
   local lacks_tombstones = count > 1 and not overlay.keeps_tombstones
-  local is_recreated = overlay.reading[count] and not tbl.log.pins_topic
-  if overlay.is_unusable or lacks_tombstones or is_recreated then return reject_overlay(round) end
+  local has_lost_partition = overlay.reading[count] and not tbl.log.pins_topic
+  if overlay.is_unusable or lacks_tombstones or has_lost_partition then
+    return reject_overlay(round)
+  end
   return true
 end
 
 function follower.cut(round, count)
   local tbl, overlay = round.tbl, round.overlay
-  while not overlay.round or overlay.round.count ~= count do
+  local function shown(p) return overlay.partitions[p] and overlay.partitions[p].position end
+  while not overlay.cut or overlay.cut.count ~= count do
     local rounds = overlay.rounds
-    local cut, message, code = tbl.log.cut(tbl, count, function(p)
-      return overlay.partitions[p] and overlay.partitions[p].position
-    end)
-    if not cut then return cut, message, code end
+    local cut = must(tbl.log.cut(tbl, count, shown))
+    if not cut then return false end
     if overlay.rounds == rounds then -- Otherwise another coroutine has begun a round meanwhile.
-      overlay.round, overlay.rounds, cut.count = cut, rounds + 1, count
+      overlay.cut, overlay.rounds, cut.count = cut, rounds + 1, count
     end
   end
-  return overlay.round
+  return overlay.cut
+end
+
+local function has_last_record(round, p, own)
+  local tbl, last, last_key = round.tbl, own.last, own.last_key
+  if last then
+    return must(same_log.has_record(tbl, round.overlay, p, last.offset, function(key, value, time)
+      return key == last_key and value == last.value and time == last.timestamp
+    end))
+  end
+  local has_only_skipped = own.is_empty and own.position > math.max(own.start, 0)
+  return not has_only_skipped or must(same_log.has_none_before(tbl, p, own.position))
+end
+
+-- Moves on to where the file is. Returns false if that is corrupt, or of another log.
+local function follow_base(round, p, own)
+  local tbl = round.tbl
+  local position, checked, start, last, hash, read_ms = tbl.map:position(p)
+  if not position then return false end
+  if start < 0 then return true end
+  local must_verify = round.verifies or not own.base_position
+  if must_verify and not must(same_log.matches_file(tbl, p, last, hash)) then return false end
+
+  if position >= own.position then
+    if own.base_position then tbl.unreported = tbl.unreported + position - own.position end
+    if tbl.log.read_at then
+      own.read_at = math.max(own.read_at or -math.huge, tbl.log.read_at(tbl, read_ms))
+    end
+    own.position, own.is_partial = position, false
+  end
+  if position ~= own.base_position then round.overlay.stale = true end
+  own.base_position, own.is_empty = position, own.is_empty and last < 0
+  own.checked, own.start = math.max(own.checked, checked), math.max(own.start, start)
+  return true
 end
 
 function follower.enter(round, p)
   local overlay = round.overlay
-  if overlay.round ~= round.cut then return false end
+  if is_outdated(round) then return false end
   local own = overlay.reading[p]
     or { position = 0, checked = 0, start = -1, purge_floor = -1, is_empty = true }
   overlay.reading[p], round.has_read = own, false
-  local done, message, code = has_last_record(round, p, own)
-  if done and overlay.base then done, message, code = follow_base(round, p, own) end
-  if done == false then return follower.rebuild(round) end
-  return done, message, code
+  if round.verifies and not has_last_record(round, p, own) then return follower.rebuild(round) end
+  if overlay.base and not follow_base(round, p, own) then return follower.rebuild(round) end
+  return true
+end
+
+-- A copy, because other coroutines advance the overlay while this one waits for the bounds.
+function follower.progress(round, p)
+  local copy = {}
+  for name, value in pairs(round.overlay.reading[p]) do copy[name] = value end
+  return copy
+end
+
+function follower.rebuild(round) return not is_outdated(round) and reject_overlay(round) end
+
+function follower.advance(round, p, bounds)
+  local overlay, own = round.overlay, round.overlay.reading[p]
+  if is_outdated(round) then return false end
+  local has_start_moved = bounds.start > own.start
+  -- A record that is about to expire may have a successor past the cut.
+  local has_records_past_cut = bounds.log_end > (round.cut[p + 1] or math.huge)
+  if has_start_moved and not own.is_empty and has_records_past_cut and not round.has_renewed then
+    round.has_renewed = true
+    return abandon(round)
+  end
+  if has_start_moved or bounds.purge_floor > own.purge_floor then overlay.stale = true end
+  own.start, own.position = math.max(own.start, bounds.start), math.max(own.position, bounds.start)
+  own.checked = math.max(own.checked, bounds.checked)
+  own.purge_floor = math.max(own.purge_floor, bounds.purge_floor)
+  return true
+end
+
+local function add_record(round, own, key, version)
+  local tbl, overlay = round.tbl, round.overlay
+  if key then overlay:add(key, version) end
+  if not version.value and tbl.partitions > 1 then
+    own.kept_since = own.kept_since or core.monotonic_ms()
+  end
+  if versions.is_expired(version, 0, own.purge_floor) then overlay.stale = true end
+  own.position, own.is_empty, own.is_partial = version.offset + 1, false, true
+  own.last, own.last_key = version, key
+  tbl.unreported = tbl.unreported + 1
+end
+
+local function pace(round, bytes)
+  round.work = round.work + RECORD_BYTES + bytes
+  if round.work < STEP_BYTES then return end
+  round.work, round.steps = 0, round.steps + 1
+  must(steps.pause(round.tbl, steps.MORE, round.steps))
+end
+
+local function add_records(reader, round, p, goal)
+  local own = round.overlay.reading[p]
+  while true do
+    local offset, key, value, timestamp, headers = reader:next()
+    if is_outdated(round) then return false end
+    if not offset then must(nil, key, value) end
+    if not offset or offset >= goal then
+      local reached = math.min(offset or reader:position() or 0, goal)
+      if reached >= own.position then own.position, own.is_partial = reached, false end
+      return true
+    end
+    if offset >= own.position then -- Another coroutine may have overtaken this one.
+      add_record(round, own, key, {
+        partition = p, offset = offset, timestamp = timestamp, value = value,
+        deadline = headers and core.deadline(headers),
+      })
+    end
+    pace(round, record_size(key, value, headers))
+  end
+end
+
+function follower.read(round, p)
+  local own, goal = round.overlay.reading[p], round.cut[p + 1] or math.huge
+  local has_read = round.has_read
+  round.has_read = true
+  if own.position >= goal then
+    -- If another read is needed, compaction has replaced a record with one past the cut.
+    return not has_read or abandon(round)
+  end
+  local reader = sync.reader(round, p, own.position, round.cut[p + 1])
+  return failures.with_reader(reader, add_records, round, p, goal) and not is_outdated(round)
+end
+
+function follower.finish(round, p, bounds, began_ms)
+  local own = round.overlay.reading[p]
+  own.read_at, own.is_partial = began_ms, own.is_partial and own.position ~= bounds.log_end
+  return true
 end
 
 function follower.publish(round, count)
   local overlay = round.overlay
-  if overlay.round ~= round.cut then return false end
+  if is_outdated(round) then return false end
   for p = 0, count - 1 do
     local own, shown = overlay.reading[p], overlay.partitions[p]
     if own.is_partial and not round.cut[p + 1] then return false end
     assert(not shown or shown.position <= own.position, "a published position must not go back")
   end
   overlay:publish()
-  overlay.round, overlay.published_round = false, overlay.rounds
+  overlay.cut, overlay.published_round = false, overlay.rounds
   return true
 end
 
 -- It makes no difference which coroutine has published the round.
-function follower.conclude(round, done, message, code)
+function follower.conclude(round, done, code)
   local tbl, overlay = round.tbl, round.overlay
   if code == "unknown_topic" then tbl.overlay = false end
-  if done == nil then return nil, message, code end
-  if overlay.round == round.outdated_cut then overlay.round = false end
+  if done == nil then return nil end
+  if overlay.cut == round.outdated_cut then overlay.cut = false end
   if overlay ~= tbl.overlay or overlay.published_round < round.wanted then return false end
   tbl.source = overlay
   return true

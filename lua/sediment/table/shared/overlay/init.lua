@@ -24,10 +24,10 @@ function Overlay.new(base, count, ordered)
     live = 0, -- the keys whose winner among those is a value
     sorted = ordered and SortedKeys.new(), -- the keys that have a value among those
     removals = 0, -- from `sorted`
-    partitions = {}, -- partition -> sediment.table.place, with `purge_floor`
+    partitions = {}, -- partition -> sediment.table.progress, with `purge_floor`
     reading = {}, -- the same, with the records in `pending`
     pending = false, -- partition -> key -> version; false until it is first published
-    round = false, rounds = 0, published_round = 0, -- readonly.lua
+    cut = false, rounds = 0, published_round = 0, -- follower.lua
   }, Overlay)
 end
 
