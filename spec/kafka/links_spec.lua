@@ -64,6 +64,12 @@ describe("behind a link,", function()
     end)
   end
 
+  local PAST = os.time() * 1000 - 60000
+
+  local function has_topic_ids()
+    return require("sediment.kafka.core").topic_id((real.topic_of())) and true
+  end
+
   local function follow(link, name, is_shared)
     local store = keep(sediment.open(link.path, { scheduler = "luv", state_dir = support.path() }))
     return keep(store:table(name, { follow = true, shared = is_shared }))
@@ -125,10 +131,15 @@ describe("behind a link,", function()
         return assert(store:topic(name, {})):append("k", "new"), "new"
       end,
     }
+    -- Only the id tells this topic from the old one.
+    changes.refill = has_topic_ids() and function(_, store, name)
+      assert(store:delete_topic(name))
+      return assert(store:topic(name, {})):append("k", "new", { timestamp = PAST }), "new"
+    end or nil
     local tasks = {}
     for title, change in pairs(changes) do
       local link, topic, store, name = relay.start(), real.topic_of()
-      assert(topic:append("k", "old"))
+      assert(topic:append("k", "old", { timestamp = PAST }))
       tasks[title] = function()
         local states = { follow(link, name, false), follow(link, name, true) }
         eventually("resting", function()

@@ -148,6 +148,30 @@ describe("a cluster's shared table", function()
     end)
   end
 
+  it("and every other kind notice by its id a topic that differs in one row", function()
+    if not require("sediment.kafka.core").topic_id(topic) then return pending "no topic ids" end
+    local function load(value)
+      assert(store:delete_topic(name))
+      topic = assert(store:topic(name, { cleanup_policy = "compact" }))
+      local rows = {}
+      for i = 1, 400 do rows[i] = { key = i, value = i == 70 and value or "v", timestamp = now } end
+      assert(topic:append_batch(rows))
+    end
+    load "old"
+    open():close()
+    assert(store:table(name, { snapshot = true })):close()
+    local readonly = assert(sediment.open(real.PATH, { state_dir = dir, readonly = true }))
+    local waiting, overlay = assert(store:table(name)), open(readonly)
+    load "new"
+    assert.equal("new", open(readonly):get(70)) -- beside the outdated file
+    assert.equal("new", assert(store:table(name, { snapshot = true })):get(70))
+    assert.equal("new", open():get(70))
+    assert.equal("shared", open():stats().origin)
+    assert(waiting:wait(60000) and overlay:update())
+    assert.same({ "new", "new" }, { waiting:get(70), overlay:get(70) })
+    readonly:close()
+  end)
+
   it("is rebuilt if the topic is recreated between two updates", function()
     local state = open()
     assert(store:delete_topic(name))

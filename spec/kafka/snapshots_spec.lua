@@ -238,6 +238,23 @@ describe("a snapshot of a cluster's table", function()
     end)
   end
 
+  it("of release 0.4.0 is used unless one of its digests differs", function()
+    local log, digest = require("sediment.kafka.table").log, require("sediment.topic.position").digest
+    finally(function() log.seal = nil end)
+    name = fresh()
+    topic = assert(store:topic(name, {}))
+    assert(topic:append_batch { { key = "a", value = "1" }, { key = "b", value = "2" } })
+    local records = support.collect(topic:records())
+    local first, last = digest(records[1]), digest(records[2])
+    local origins = { [last .. " 0:0:" .. first] = "snapshot", ["-"] = "snapshot", [first] = "log", ["- 0:0:" .. last] = "log" }
+    for words, origin in pairs(origins) do
+      function log.seal(state) return ("table of a cluster, 1\n%.0f %s\n%s"):format(now, words, state.schema) end
+      assert(assert(store:table(name, { snapshot = true })):snapshot())
+      log.seal = nil
+      assert.equal(origin, select(2, look()).origin, words)
+    end
+  end)
+
   it("is not used when the topic is shorter than it", function()
     saved(function()
       assert(store:delete_topic(name))

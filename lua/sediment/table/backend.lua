@@ -51,9 +51,12 @@ local backend = {}
 ---@field read_at? fun(tbl: table, read_ms: integer): number needed without `reports_compaction`
 --- Needed with `waits_on_network`. It changes when this process writes to the topic.
 ---@field own_writes? fun(name: string): integer
---- For lookout.lua, where updates cost traffic.
+--- The id that the topic of that name has now, in hexadecimal, or false. Without `pins_topic`.
+---@field topic_id? fun(topic: any): ...
+---@field saved_topic_id? fun(tbl: table, build: integer): string? of a shared table's file
+---@field save_topic_id? fun(tbl: table, build: integer, id: string): ...
+--- For update/idle_poller.lua, where updates cost traffic.
 ---@field survey? fun(topic: any, since_ms: integer): sediment.table.survey?, string?, string?
----@field stable_ends? fun(topic: any, count: integer): ...
 ---@field timeout_ms? fun(store: any): integer
 ---@field load? function fills an empty in-memory table in bulk
 ---@field snapshot_open? function see snapshot.lua

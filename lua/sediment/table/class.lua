@@ -11,7 +11,6 @@ local offsets = require "sediment.table.rules.returned_offsets"
 local ordered = require "sediment.table.shared.ordered"
 local retention = require "sediment.table.rules.retention"
 local usage = require "sediment.base.usage"
-local vigil = require "sediment.table.vigil"
 local write = require "sediment.table.write"
 
 local class = {}
@@ -23,7 +22,6 @@ local KEY_READS = {
 }
 local FRESH_READS = check.copy_with(KEY_READS, "get") -- That has a faster check of its own.
 FRESH_READS.watch = true
-local PARTITIONS_MS = 500 -- A wait that blocks does not notice added partitions.
 
 --- Converts a number as append does.
 ---@param key any
@@ -34,24 +32,6 @@ function class.to_key(key, method)
   local text, message = core.key(key)
   if not text then usage.reject(method, 1, "key: " .. message) end
   return text
-end
-
---- Waits for a record that the table has not read. It may return false before the deadline, and
---- returns "over" if the scheduler is stopping.
----@param tbl table
----@param deadline number by the monotonic clock
----@return boolean|"over" came
-function class.await(tbl, deadline)
-  local list, left = {}, math.max(0, deadline - core.monotonic_ms())
-  for p = 0, (tbl.topic:partitions() or 0) - 1 do
-    list[3 * p + 1], list[3 * p + 2] = tbl.topic, p
-    list[3 * p + 3] = tbl.ends[p] or tbl.positions[p] or 0
-  end
-  local notices_partitions = tbl.scheduler:can_yield() and list[1]
-  local busy_ms = notices_partitions and left or math.min(left, PARTITIONS_MS)
-  local came, message, code = vigil.await(tbl, list, left, busy_ms, tbl)
-  failures.check_open(tbl)
-  return failures.must(came, message, code)
 end
 
 local function update_for_read(self)

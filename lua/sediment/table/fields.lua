@@ -29,12 +29,13 @@ local fields = {}
 ---@field ends table<integer, integer> the log ends at the last update
 ---@field changes integer
 ---@field was_deleted boolean|integer of a shared table, the build that has the deleted topic
+--- update/same_log.lua:
 ---@field verified_ms number when a record was last compared with the log
---- lookout.lua:
+---@field log_id string|false the topic id that the log has last reported
+---@field identified_ms number when it was asked for that
+--- update/idle_poller.lua:
+---@field idle sediment.table.idle_period|false
 ---@field current_ms number when it last found the table current
----@field lookout sediment.table.update.idle_poller|false of a table that follows a cluster
---- vigil.lua:
----@field vigil sediment.table.vigil|false
 --- freshness.lua:
 ---@field is_current function|false of store:kv; false unless the map surely has every record
 ---@field current_sum integer|false log.bounds_sum before its last update
@@ -76,6 +77,7 @@ local fields = {}
 ---@field kept_since table<integer, number> since when a partition has remembered tombstones
 ---@field malformed string|false why a JSON value last stopped the table
 --- memory/follower.lua:
+---@field topic_id string|false of the topic that it has read
 ---@field home table|boolean the partitioning; true before the first round
 ---@field starts table<integer, integer> the log starts; nil for a partition that must be rebuilt
 ---@field checked table<integer, integer> up to where no deletion was missed
@@ -134,6 +136,7 @@ local fields = {}
 ---@field until_ms number|false when the first update leaves the rest to the background
 --- kafka/table/follower.lua:
 ---@field verified table<integer, true>
+---@field build_id { build: integer, topic_id: string|false }|false the topic of the file
 ---@field is_sampled boolean the file was compared with samples of a cluster's log
 ---@field follow boolean
 ---@field keep_lease function|false renews the lease of the update that has it
@@ -151,10 +154,11 @@ function fields.new(from, topic)
     life = from.log.life(from.store), topic = topic, decode = false, encode = false, pace = false,
     format = false, closed = false, map = false, note = false, note_code = false,
     partitions = 1, positions = {}, ends = {}, changes = 0, was_deleted = false,
-    verified_ms = core.monotonic_ms(), is_current = false, current_sum = false,
+    verified_ms = core.monotonic_ms(), log_id = false, identified_ms = -math.huge,
+    is_current = false, current_sum = false,
     kv = false, retention = false, longest_life_ms = 0,
     returned = offsets.new(), updates_on_read = false, watchers = false, current_ms = -math.huge,
-    lookout = false, vigil = false, fetch_timeout = false, has_callbacks = false, follower = false,
+    idle = false, fetch_timeout = false, has_callbacks = false, follower = false,
     retry = false, read_update = false,
   }
 end

@@ -7,8 +7,8 @@ local backend = require "sediment.table.backend"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
 local failures = require "sediment.table.update.failures"
+local idle_poller = require "sediment.table.update.idle_poller"
 local kv_topic = require "sediment.table.kv.topic"
-local vigil = require "sediment.table.vigil"
 
 ---@class sediment.watcher
 ---@field package tbl table
@@ -99,9 +99,7 @@ local function await(self, list, deadline)
   elseif tbl.log.waits_on_network then
     busy_ms = math.min(left, Poller.until_tick(1))
   end
-  local came, message, code = vigil.await(tbl, list, left, busy_ms, group)
-  check_open(self)
-  return must(came, message, code)
+  return idle_poller.await(tbl, list, left, busy_ms, group)
 end
 
 local function poll(self, deadline)

@@ -18,7 +18,7 @@ local shared = {}
 local follower = {}
 
 local RECORDS_PER_STEP, BYTES_PER_RECORD = 512, 256
-local RENEW_MS, CLOCK_SKEW_MS, VERIFY_MS, LOCKED_PAUSE_MS = 1000, 2000, 1000, 2
+local RENEW_MS, CLOCK_SKEW_MS, LOCKED_PAUSE_MS = 1000, 2000, 2
 local RECREATED = "the topic was deleted and recreated"
 local TOO_OLD = "compaction may have removed unread tombstones (delete.retention.ms)"
 
@@ -123,15 +123,38 @@ function follower.read(round, p, bounds)
   return position and change(round, "advance", p, bounds.start, position, round.began_ms)
 end
 
+local function differs_from_samples(round, count)
+  local tbl = round.tbl
+  if tbl.is_sampled then return false end
+  local differs = samples.differ_from_file(tbl, count, round.build)
+  tbl.is_sampled = true
+  return differs
+end
+
+-- A build without a saved id is new, or from a release or a librdkafka that had none. If the id
+-- cannot be saved, the next process to open the table compares samples again.
+local function can_adopt(round, count)
+  local tbl = round.tbl
+  local id = same_log.ask_for_id(tbl)
+  if differs_from_samples(round, count) then return false end
+  if id then tbl.log.save_topic_id(tbl, round.build, id) end
+  tbl.build_id = { build = round.build, topic_id = id }
+  return true
+end
+
 local function is_of_other_topic(round, count)
   local tbl = round.tbl
   local _, _, extra_start = tbl.map:position(count, true)
   local has_lost_partition = (extra_start or -1) >= 0
   if has_lost_partition or tbl.was_deleted == round.build then return true end
-  if tbl.is_sampled then return false end
-  local differs = must(samples.differ_from_file(tbl, count, round.build))
-  tbl.is_sampled = true
-  return differs
+
+  if not tbl.build_id or tbl.build_id.build ~= round.build then
+    local id = tbl.log.saved_topic_id(tbl, round.build)
+    if not id then return not can_adopt(round, count) end
+    tbl.build_id = { build = round.build, topic_id = id }
+  end
+  if same_log.is_replaced(tbl, tbl.build_id.topic_id) then return true end
+  return not tbl.log_id and differs_from_samples(round, count)
 end
 
 function follower.begin(round, count)
@@ -177,14 +200,14 @@ end
 
 local function has_last_record(round, p)
   local tbl = round.tbl
-  if round.last < 0 then return must(same_log.has_none_before(tbl, p, round.position)) end
-  return must(same_log.matches_file(tbl, p, round.last, round.hash))
+  if round.last < 0 then return same_log.has_none_before(tbl, p, round.position) end
+  return same_log.matches_file(tbl, p, round.last, round.hash)
 end
 
 -- A log that was replaced or rolled back may have as many records, so that nothing is fetched.
 function follower.advance(round, p, bounds)
   local tbl = round.tbl
-  local is_due = not tbl.verified[p] or core.monotonic_ms() - tbl.verified_ms >= VERIFY_MS
+  local is_due = not tbl.verified[p] or same_log.is_due(tbl)
   local has_read = round.last >= 0 or round.position > bounds.start
   if is_due and has_read then
     -- All workers of a host verify at the same moments.

@@ -4,24 +4,43 @@
 -- then.
 local Scheduler = require "sediment.scheduler"
 local boundary = require "sediment.kafka.table.boundary"
+local bytes = require "sediment.base.bytes"
 local core = require "sediment.kafka.core"
 local deadline_in = require("sediment.core").deadline
+local errors = require "sediment.base.errors"
+local header = require "sediment.kafka.table.snapshot_header"
 local new_log = require "sediment.kafka.table.log"
 local objects = require "sediment.kafka.objects"
 local offline = require "sediment.kafka.table.offline"
 local origins = require "sediment.table.memory.origins"
 local snapshots = require "sediment.kafka.table.snapshots"
-local survey = require "sediment.kafka.table.survey"
 local table_options = require "sediment.table.options"
 
 local client = {
   life = core.life, partitioner = core.partitioner,
-  snapshot_open = snapshots.open, snapshot_begin = snapshots.begin, seal = snapshots.seal, unseal = snapshots.unseal,
+  snapshot_open = snapshots.open, snapshot_begin = snapshots.begin, seal = header.write, unseal = header.read,
   overtaken = snapshots.overtaken,
 }
 local log = new_log(client)
 
-local requests = { bounds = core.bounds, ends = core.ends, boundary = boundary.find, survey = survey }
+local requests = { bounds = core.bounds, ends = core.ends, boundary = boundary.find }
+
+function requests.topic_id(topic)
+  local id, message, code = core.topic_id(topic)
+  return id and bytes.hex(id), message, code
+end
+
+local LOG_START = -1
+
+-- Describes a topic for the idle poller, with four requests and without downloading a record. A recreated topic may have the same bounds.
+-- Without topic ids, it shows only by records that are later than `since_ms`.
+requests.survey = errors.returning(function(topic, since_ms)
+  local must = errors.must
+  local count, id = must(topic:partitions()), must(requests.topic_id(topic))
+  local ends, starts = must(core.ends(topic, count, false)), must(core.offsets_at(topic, count, LOG_START))
+  local identity = id or table.concat(must(core.offsets_at(topic, count, since_ms)), " ")
+  return { partitions = count, topic_id = id, text = table.concat(ends, " ") .. "/" .. table.concat(starts, " ") .. "/" .. identity }
+end)
 
 function requests.cluster_id(topic) return core.cluster_id(core.store_of(topic)) end
 

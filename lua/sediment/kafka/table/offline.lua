@@ -8,7 +8,7 @@ local core = require "sediment.core"
 local durable = require "sediment.kafka.table.durable"
 local failures = require "sediment.table.update.failures"
 local fields = require "sediment.table.fields"
-local identity = require "sediment.kafka.table.cluster_ids"
+local saved_ids = require "sediment.kafka.table.saved_ids"
 local kafka_core = require "sediment.kafka.core"
 local open_shared = require "sediment.table.shared"
 local outage = require "sediment.kafka.outage"
@@ -28,7 +28,7 @@ local must = failures.must
 local function remember(tbl, is_offline)
   local writer = tbl.log.writer(tbl.store)
   local life = kafka_core.life(writer)
-  return identity.remember(life.state, life.path, tbl.name, snapshots.cluster_of[tbl.map],
+  return saved_ids.save_cluster_id(life.state, life.path, tbl.name, snapshots.cluster_of[tbl.map],
     is_offline, tbl.scheduler)
 end
 
@@ -119,7 +119,7 @@ end
 local function open_saved(writer, name, options)
   local dir, message, code = snapshots.state_store(writer)
   if not dir and code ~= "not_found" then return nil, message end
-  local id = dir and identity.recall(dir, kafka_core.life(writer).path, name)
+  local id = dir and saved_ids.cluster_id(dir, kafka_core.life(writer).path, name)
   if not id then return nil, NO_FILE end
   local map, why = snapshots.map_open_named(writer, id, name)
   if not map then return nil, why or NO_FILE end

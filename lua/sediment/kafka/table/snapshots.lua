@@ -1,14 +1,11 @@
 -- Snapshots of state tables of a cluster's topics. They lie in a store in a folder, `state_dir` of sediment.open or one in the user's
 -- cache, as those of its own topics do: of each topic of a cluster it has one, without records, that stands for it.
 --
--- A snapshot there knows in addition, in front of the table's schema, when the table had read what it has, and of each partition which
--- record it read last. By the time it is known whether deletions may have been missed (deletions.lua), by the records whether the topic is
--- another one by now, of the same name.
+-- A snapshot there has a header in addition (snapshot_header.lua).
 local closed = require "sediment.base.closed"
 local kafka_core = require "sediment.kafka.core"
 local core = require "sediment.core"
-local identity = require "sediment.kafka.table.cluster_ids"
-local samples = require "sediment.kafka.table.samples"
+local saved_ids = require "sediment.kafka.table.saved_ids"
 local Scheduler = require "sediment.scheduler"
 local tasks = require "sediment.scheduler.tasks"
 
@@ -17,8 +14,6 @@ local snapshots = {}
 --- map -> the id of its cluster
 snapshots.cluster_of = setmetatable({}, { __mode = "k" })
 
-local KIND = "table of a cluster, 1\n"
-local RECREATED = "belongs to a deleted topic of the same name"
 local NAME_MAX = 249
 
 -- ------------------------------------------------------------------------------------------------------------------------------- places
@@ -65,7 +60,7 @@ function snapshots.open_ahead(scheduler, owner, dir, readonly, mode) tasks.open_
 function snapshots.check_dir(dir, readonly, mode, path)
   local store, message, code = open_dir(dir, readonly, mode)
   if store then
-    local found = { has_offline_table = identity.has_offline_table(store, path) }
+    local found = { has_offline_table = saved_ids.has_offline_table(store, path) }
     store, message, code = store:close()
     if store then return found end
   end
@@ -147,79 +142,6 @@ local function wall_ms(store)
   return clock and clock() or core.wall_ms()
 end
 snapshots.wall_ms = wall_ms
-
--- What the record at an offset is, as a text; "-" when there is none. nil, message, code.
-local function mark_of(topic, p, offset)
-  local start, log_end, code = kafka_core.bounds(topic, p)
-  if not start then return nil, log_end, code end
-  if offset < start or offset >= log_end then return "-" end
-  local reader, message
-  reader, message, code = kafka_core.reader(topic, p, offset)
-  if not reader then return nil, message, code end
-  local found, key, value, timestamp, headers = reader:next()
-  reader:close()
-  if found == nil and key ~= nil then return nil, key, value end
-  if found ~= offset then return "-" end
-  return core.digest("", { { key = key, value = value, timestamp = timestamp, headers = headers } }, true)
-end
-
--- When the partitions were read, the one that was first: by the monotonic clock.
-local function read_at(self)
-  local first = core.monotonic_ms()
-  for _, ms in pairs(self.read_at) do first = math.min(first, ms) end
-  return first
-end
-
---- What is saved for the schema of a table. nil, message, code.
-function snapshots.seal(self)
-  local partitions, message, code = self.topic:partitions()
-  if not partitions then return nil, message, code end
-  local marks = {}
-  for p = 0, partitions - 1 do
-    local mark = "-"
-    if (self.positions[p] or 0) > 0 then mark, message, code = mark_of(self.topic, p, self.positions[p] - 1) end
-    if not mark then return nil, message, code end
-    marks[p + 1] = mark
-  end
-  -- Release 0.3.0 ignores the words after those of the partitions.
-  local words
-  words, message, code = samples.take(self, partitions)
-  if not words then return nil, message, code end
-  for _, word in ipairs(words) do marks[#marks + 1] = word end
-  local when = wall_ms(kafka_core.store_of(self.topic)) - (core.monotonic_ms() - read_at(self))
-  return ("%s%.0f %s\n%s"):format(KIND, when, table.concat(marks, " "), self.schema)
-end
-
--- Whether the records that were read last are what they were, or are gone. What is wrong, and a code.
-local function changed(self, saved, marks)
-  local p = 0
-  for mark in marks:gmatch "%S+" do
-    local position = saved:place(p)
-    if mark ~= "-" and position then
-      local now, message, code = mark_of(self.topic, p, position - 1)
-      if not now then return message, code end
-      if now ~= mark and now ~= "-" then return RECREATED, "resync" end
-    end
-    p = p + 1
-  end
-  local differs, message, code = samples.differ(self, marks)
-  if differs then return RECREATED, "resync" end
-  return message, code
-end
-
---- The schema that was saved, of a snapshot of this table, which knows from now on when it was read; or nil, what is wrong, a code.
-function snapshots.unseal(self, saved, sealed)
-  local kind, rest = sealed:sub(1, #KIND), sealed:sub(#KIND + 1)
-  local when, marks, schema = rest:match "^(%d+) ([^\n]*)\n(.*)$"
-  if kind ~= KIND or not when then return nil, "was not taken from a cluster", "unsupported" end
-  local age = wall_ms(kafka_core.store_of(self.topic)) - tonumber(when)
-  if age < 0 then return nil, "is dated in the future: the clock was set back", "resync" end
-  local _, count = saved:head()
-  for p = 0, count - 1 do self.read_at[p] = core.monotonic_ms() - age end
-  local why, code = changed(self, saved, marks)
-  if why then return nil, why, code end
-  return schema
-end
 
 --- Why one with that purge floor cannot be gone on from.
 function snapshots.overtaken()

@@ -6,6 +6,7 @@ local concurrent_reads = require "sediment.table.kv.concurrent_reads"
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
 local kv_topic = require "sediment.table.kv.topic"
+local same_log = require "sediment.table.update.same_log"
 local transient = require "sediment.base.transient"
 
 local freshness = {}
@@ -67,7 +68,7 @@ local function ask_log(tbl)
   local topic = tbl.topic
   local sum = tbl.log.bounds_sum(topic)
   if sum and sum == tbl.current_sum then return true end
-  tbl.verified_ms = -math.huge -- Without topic ids, only a record shows a recreated topic.
+  if not tbl.log.pins_topic then same_log.demand_identity(tbl) end
   done, message, code = catch_up(tbl)
   if done then done, message, code = freshness.reach_ends(tbl, patience_ms(tbl), catch_up) end
   tbl.current_sum = done and tbl.topic == topic and sum or false

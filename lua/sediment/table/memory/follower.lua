@@ -13,14 +13,13 @@ local published = require "sediment.table.memory.published"
 local reclaimed = require "sediment.table.memory.reclaimed"
 local record_size = require "sediment.topic.record_size"
 local run_round = require "sediment.table.update.round"
+local same_log = require "sediment.table.update.same_log"
 local sync = require "sediment.table.update.sync"
 local table_snapshot = require "sediment.table.memory.snapshot"
 local versions = require "sediment.table.rules.versions"
 
 ---@type table
 local follower = {}
-
-local VERIFY_MS = 1000
 
 local must = failures.must
 
@@ -183,8 +182,13 @@ end
 function follower.begin(update, count)
   local tbl = update.tbl
   lock.check(update)
-  if table_snapshot.is_of_other_topic(tbl, count) then forget_topic(update, count) end
+  if table_snapshot.is_of_other_topic(tbl, count) or same_log.is_replaced(tbl, tbl.topic_id) then
+    forget_topic(update, count)
+  end
+  local id = tbl.home == true and same_log.ask_for_id(tbl)
+  lock.check(update)
   if tbl.home == true then -- The table has read nothing yet.
+    tbl.topic_id = id
     tbl.home = { partitioner = tbl.log.partitioner(tbl.topic), partitions = count }
   end
   tbl.partitions, update.unread = count, nil
@@ -271,7 +275,7 @@ end
 function follower.finish(update, p, bounds, began_ms)
   local tbl, cut = update.tbl, update.cut
   -- A log that was replaced or rolled back may have as many records as before.
-  local must_verify = tbl.last[p] and core.monotonic_ms() - tbl.verified_ms >= VERIFY_MS
+  local must_verify = tbl.last[p] and same_log.is_due(tbl)
   if must_verify and not follower.read(update, p, bounds) then return false end
   -- What lies past the position, such as an open transaction, is not to be waited for.
   tbl.ends[p] = math.max(tbl.positions[p], cut.log_ends and cut.log_ends[p + 1] or update.log_end)

@@ -17,6 +17,7 @@ local deadlines = require "sediment.table.rules.deadlines"
 local errors = require "sediment.base.errors"
 local failures = require "sediment.table.update.failures"
 local history = require "sediment.table.memory.history"
+local idle_poller = require "sediment.table.update.idle_poller"
 local iterator = require "sediment.table.memory.iterator"
 local invalidation = require "sediment.table.memory.invalidation"
 local lookahead = require "sediment.table.memory.lookahead"
@@ -44,7 +45,7 @@ local function save_due(job) table_snapshot.save_due(job.tbl) end
 local function wait_for_news(self, deadline)
   repeat
     if table_snapshot.is_of_other_topic(self, failures.must(self.topic:partitions())) then return true end
-    local came = class.await(self, deadline)
+    local came = idle_poller.await_unread(self, deadline)
     if came then return came end
   until core.monotonic_ms() >= deadline
   return false
@@ -304,7 +305,7 @@ local function new(self, options)
     indexes = options.index and table_index.new(options.index, warnings.of(self)) or false,
     versions = {}, unsettled = {}, forgotten_ms = -math.huge, kept_since = {}, malformed = false,
     home = true, starts = {}, checked = {}, floors = {}, seen = {}, last = {}, read_at = {},
-    summary = false, edited = {}, texts = self.decode and {}, before = false, cursors = false,
+    topic_id = false, summary = false, edited = {}, texts = self.decode and {}, before = false, cursors = false,
     origin = "log", snapshot_name = options.snapshot_name or false, schema = options.schema,
     snapshot_every = options.snapshot_every, no_snapshots = options.no_snapshots or false,
     note = options.no_snapshots or false, note_code = options.no_snapshots and "unsupported" or false,

@@ -11,6 +11,7 @@ local errors = require "sediment.base.errors"
 local failures = require "sediment.table.update.failures"
 local fields = require "sediment.table.fields"
 local freshness = require "sediment.table.kv.freshness"
+local idle_poller = require "sediment.table.update.idle_poller"
 local iterator = require "sediment.table.shared.iterator"
 local kv_topic = require "sediment.table.kv.topic"
 local on_change = require "sediment.table.shared.changes.on_change"
@@ -236,7 +237,7 @@ local function run_wait(self, deadline)
       changes = math.abs(total_changes(self) - before)
     end
     if changes ~= 0 or core.monotonic_ms() >= deadline then return changes end
-    if class.await(self, deadline) == "over" then deadline = 0 end
+    if idle_poller.await_unread(self, deadline) == "over" then deadline = 0 end
   end
 end
 
@@ -376,7 +377,7 @@ function open(self, options)
   self.source, self.buffer, self.direct = false, false, self.log.direct
   self.overlay, self.rejected_build, self.unreported = false, false, 0 -- readonly.lua
   self.verified, self.kept, self.keep_lease = {}, false, false
-  self.is_sampled = false
+  self.is_sampled, self.build_id = false, false
   self.follow = options.follow or false
   self.feed = options.on_change and on_change.new(self, options.on_change) or false
   setmetatable(self, Table)

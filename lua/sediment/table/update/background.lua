@@ -1,9 +1,10 @@
 -- Background work of state tables under a scheduler: finishing long updates, and following.
 local FetchTimeout = require "sediment.table.update.fetch_timeout"
-local Lookout = require "sediment.table.update.idle_poller"
 local Poller = require "sediment.scheduler.poller"
 local Retry = require "sediment.scheduler.retry"
 local core = require "sediment.core"
+local failures = require "sediment.table.update.failures"
+local idle_poller = require "sediment.table.update.idle_poller"
 local offsets = require "sediment.table.rules.returned_offsets"
 local transient = require "sediment.base.transient"
 local lock = require "sediment.table.update.lock"
@@ -45,31 +46,29 @@ local function needs_new_handle(tbl, code)
   return code == "unknown_topic" and tbl.log.pins_topic
 end
 
--- An update would take as long again to report an outage. It must meet other failures itself.
-local function after_lookout(tbl, done, message, code)
-  if done or not transient.is_outage(code) then return 0 end
-  if tbl.offline then tbl.offline:note_result(code) end
-  return nil, message, code
+-- Returns as `wait`. That verifies the log at each call, which an idle table must not.
+local function await(tbl)
+  if not idle_poller.is_idle(tbl) then return tbl:wait(Poller.until_tick(1)) end
+  local _, message, code = failures.catch(idle_poller.await_unread, tbl, math.huge, tbl.partitions)
+  if message then return nil, message, code end
+  return 0
 end
 
-local function await(tbl, lookout)
-  if lookout and lookout.is_resting then return after_lookout(tbl, lookout:rest()) end
-  local changes, message, code = tbl:wait(Poller.until_tick(1))
-  if not (lookout and changes == 0 and is_wanted(tbl)) then return changes, message, code end
-  return after_lookout(tbl, lookout:prepare())
+local function follow_new_topic(tbl, topic)
+  local done, message, code = tbl.switch_topic(tbl, topic)
+  if not (done and is_open(tbl)) then return nil, message, code end
+  offsets.invalidate(tbl.returned)
+  return tbl:update()
 end
 
 -- A wait ends only for new records, so the table is also updated after each timeout.
-local function poll(tbl, waits, lookout)
+local function poll(tbl, waits)
   local changes, message, code = 0, nil, nil ---@type integer?, string?, string?
-  if waits then changes, message, code = await(tbl, lookout) end
+  if waits then changes, message, code = await(tbl) end
   if not waits or changes == 0 and is_wanted(tbl) then changes, message, code = tbl:update() end
   local topic = needs_new_handle(tbl, code) and tbl.store:topic(tbl.name)
-  if not topic then return changes, message, code end
-  changes, message, code = tbl.switch_topic(tbl, topic)
-  if not (changes and is_open(tbl)) then return nil, message, code end
-  offsets.invalidate(tbl.returned)
-  return tbl:update()
+  if topic then return follow_new_topic(tbl, topic) end
+  return changes, message, code
 end
 
 local function progress(tbl) return tbl.changes + (tbl.feed and tbl.feed.count or 0) end
@@ -80,27 +79,24 @@ local function new_fetch_timeout(tbl)
   return FetchTimeout.new(tbl.log.timeout_ms(tbl.store), function() return is_wanted(tbl) end)
 end
 
--- Returns a function that polls once, and returns the time to pause for, if any.
-local function new_round(tbl)
-  local lookout = tbl.log.survey and Lookout.new(tbl, is_wanted)
-  local fetch_timeout = is_open(tbl) and new_fetch_timeout(tbl)
-  tbl.lookout, tbl.fetch_timeout = lookout or false, fetch_timeout
-  return function(waits)
-    local before = progress(tbl)
-    if fetch_timeout then fetch_timeout:begin() end
-    local ok, result, message, code = pcall(poll, tbl, waits, lookout)
-    if fetch_timeout then fetch_timeout:conclude(ok and result ~= nil, code) end
-    if lookout then lookout:conclude(ok and result == 0 and waits and is_wanted(tbl)) end
-    if not ok then message = tostring(result) end
-    if not is_open(tbl) or code == "closed" and not is_wanted(tbl) then return nil end
-    if not message then
-      tbl.retry:succeed()
-      return result ~= 0 and 1 or nil
-    end
-    local pause_ms = tbl.retry:fail(describe_failure(tbl, message), code)
-    if needs_new_handle(tbl, code) then return RECREATE_MS end
-    return progress(tbl) == before and pause_ms or 1
+-- Polls once, and returns the time to pause for, if any.
+local function run_once(tbl, waits)
+  local before, timeout = progress(tbl), tbl.fetch_timeout
+  if timeout then timeout:begin() end
+  local ok, result, message, code = pcall(poll, tbl, waits)
+  if timeout then timeout:conclude(ok and result ~= nil, code) end
+  local is_quiet = ok and result == 0 and waits and is_wanted(tbl) and not tbl.deferred
+  if is_quiet then idle_poller.confirm(tbl) else idle_poller.reset(tbl) end
+
+  if not ok then message = tostring(result) end
+  if not is_open(tbl) or code == "closed" and not is_wanted(tbl) then return nil end
+  if not message then
+    tbl.retry:succeed()
+    return result ~= 0 and 1 or nil
   end
+  local pause_ms = tbl.retry:fail(describe_failure(tbl, message), code)
+  if needs_new_handle(tbl, code) then return RECREATE_MS end
+  return progress(tbl) == before and pause_ms or 1
 end
 
 local lingering = setmetatable({}, { __mode = "k" }) -- tables of local stores
@@ -112,14 +108,14 @@ end
 
 -- Requests outlive the ordinary background work of a host that is stopping. Whenever the host does
 -- not poll for them, their reads update the table.
-local function linger(tbl, round)
+local function linger(tbl)
   local is_cheap, due_ms = not tbl.log.waits_on_network, 0
   local function step(is_last)
     local continues = not is_last and is_open(tbl)
     tbl.updates_on_read = is_cheap and not continues
     if continues and core.monotonic_ms() >= due_ms then
       if not is_cheap then update_others_on_read() end
-      due_ms = math.max(round(false) or 0, is_cheap and 0 or CLUSTER_MS) + core.monotonic_ms()
+      due_ms = math.max(run_once(tbl, false) or 0, is_cheap and 0 or CLUSTER_MS) + core.monotonic_ms()
     end
     return continues
   end
@@ -153,15 +149,16 @@ local function with_retries(tbl, on_change)
 end
 
 local function follow(tbl)
-  local round = new_round(tbl)
+  tbl.fetch_timeout = is_open(tbl) and new_fetch_timeout(tbl)
   tbl.follower = coroutine.running() or false
   while is_wanted(tbl) do
-    local pause_ms = round(true)
+    local pause_ms = run_once(tbl, true)
     if pause_ms then pause(tbl, pause_ms) end
   end
   tbl.follower = false
+  idle_poller.reset(tbl)
   tbl.retry:clear()
-  if is_open(tbl) then linger(tbl, round) end
+  if is_open(tbl) then linger(tbl) end
 end
 
 --- Keeps a table current until it is closed.

@@ -1,128 +1,269 @@
--- Watches the idle topic of a table that follows a cluster, with far less traffic than updates.
+-- Waits for a table's next record. On a cluster, a topic without changes is *idle* after a second,
+-- and is then polled with far less traffic than updates take. The table's background, `wait` and
+-- watchers share one idle period and its requests.
 --
--- An update asks about each partition, and downloads a batch to detect a recreated topic. A lookout
--- asks only for the ends, and now and then for a *survey*. While it gets the same answers without
--- a gap, the topic is the one that the table has verified.
+-- An update asks about each partition, and downloads a batch to verify the log. A poll asks only
+-- for the log ends, and now and then for a *survey*. While the answers stay the same without a gap,
+-- the log is the one that the table has verified.
+--
+-- A waiter may be dropped at any yield, so nothing here needs to be undone when it leaves.
 local core = require "sediment.core"
+local failures = require "sediment.table.update.failures"
 local idle_polls = require "sediment.topic.idle_polls"
+local same_log = require "sediment.table.update.same_log"
+local transient = require "sediment.base.transient"
 
-local SURVEY_POLLS, UPDATE_POLLS = 8, 40
-local GAP_MS, VERIFY_MS = 2000, 3600 * 1000
+local idle_poller = {}
+
+local QUIET_MS, POLL_MIN_MS = 1000, 100
+local POLLS_PER_SURVEY, POLLS_PER_UPDATE = 8, 40
+local GAP_MS, PERIOD_MAX_MS = 2000, 3600 * 1000
+local BESIDE_FOLLOWER_MS = 60000 -- The background updates the table, so other waiters need not.
+local SLICE_MS = 100 -- Short sleeps let Ctrl-C through.
+local PARTITIONS_MS = 500 -- A wait that blocks does not notice added partitions.
+
+local must = failures.must
 
 ---@class sediment.table.survey
----@field ends integer[] the last stable offsets
+---@field partitions integer
+---@field topic_id string|false
 ---@field text string all that it has found
 
----@class sediment.table.update.idle_poller
+--- The times are by the monotonic clock.
+---@class sediment.table.idle_period
+---@field offsets string that the waiters wait at
+---@field began_ms number since when they do
+---@field survey? sediment.table.survey from before the update that verified the log
+---@field since_ms? integer wall-clock time of that survey
+---@field surveyed_ms? number
+---@field polled_ms? number when a waiter last began a poll
+---@field confirmed_ms? number when the topic was last found unchanged
+---@field has_compared? boolean whether a poll has asked for the log ends
+
+---@class sediment.table.waiter
 ---@field tbl table
----@field is_wanted fun(tbl: table): boolean
----@field known? sediment.table.survey from before the update that verified the topic
----@field since_ms integer wall-clock time of that survey
----@field began_ms number this and the rest are by the monotonic clock
----@field heard_ms number
----@field surveyed_ms number
----@field is_resting boolean whether that update has found no change
----@field wakes integer how often it has stopped resting
-local Lookout = {}
-Lookout.__index = Lookout
+---@field list table a topic, a partition and an offset for each place; may have `is_cancelled`
+---@field owner { closed: boolean }
+---@field period? sediment.table.idle_period
 
+--- Returns the table to ordinary waits and updates, which verify the log each second.
 ---@param tbl table
----@param is_wanted fun(tbl: table): boolean
----@return sediment.table.update.idle_poller
-function Lookout.new(tbl, is_wanted)
-  local self = { tbl = tbl, is_wanted = is_wanted, is_resting = false, wakes = 0 }
-  return setmetatable(self, Lookout)
+function idle_poller.reset(tbl)
+  if not tbl.idle then return end
+  local may_have_sleepers = tbl.idle.survey ~= nil
+  tbl.idle, tbl.verified_ms = false, math.min(tbl.verified_ms, core.monotonic_ms())
+  if may_have_sleepers and tbl.scheduler:can_yield() then tbl.scheduler:notify() end
 end
 
----@param poll_ms integer
----@return integer
-function Lookout.survey_interval_ms(poll_ms) return SURVEY_POLLS * poll_ms end
-
---- Whether unchanged answers no longer show that the topic is the verified one.
----@param gap_ms number since the previous answer
----@param poll_ms integer
----@param age_ms number since the verification
----@return boolean
-function Lookout.has_lapsed(gap_ms, poll_ms, age_ms)
-  return gap_ms > poll_ms + GAP_MS or age_ms > VERIFY_MS
+local function end_period(waiter)
+  if waiter.tbl.idle == waiter.period then idle_poller.reset(waiter.tbl) end
 end
 
---- Call before an update of a topic that seems idle.
----@return sediment.table.survey?, string?, string?
-function Lookout:prepare()
-  local tbl = self.tbl
-  self.since_ms, self.began_ms = core.wall_ms(), core.monotonic_ms()
-  local known, message, code = tbl.log.survey(tbl.topic, self.since_ms)
-  self.known, self.surveyed_ms, tbl.verified_ms = known, self.began_ms, -math.huge
-  return known, message, code
+local function is_closed(waiter)
+  if waiter.owner.closed or waiter.tbl.life.closed then return true end
+  return waiter.list.is_cancelled ~= nil and waiter.list.is_cancelled()
 end
 
---- Returns the table to ordinary waits and updates, which verify the topic each second.
-function Lookout:wake()
-  local tbl = self.tbl
-  tbl.verified_ms = math.min(tbl.verified_ms, core.monotonic_ms())
-  local was_resting = self.is_resting
-  self.known, self.is_resting = nil, false
-  if not was_resting then return end
-  self.wakes = self.wakes + 1
-  tbl.scheduler:notify() -- For vigil.lua.
+-- Takes the results of a request or a wait.
+local function resume(waiter, result, message, code)
+  if is_closed(waiter) then failures.fail("closed", "it was closed during the wait") end
+  return must(result, message, code)
 end
 
---- Call after each round.
----@param is_unchanged boolean whether it has succeeded without a change
-function Lookout:conclude(is_unchanged)
-  if not (is_unchanged and self.known) or self.tbl.deferred then return self:wake() end
-  self.is_resting, self.heard_ms = true, core.monotonic_ms()
+local function wait_any(waiter, ms)
+  return resume(waiter, waiter.tbl.log.wait_any(waiter.list, ms, waiter.owner))
 end
 
-local function is_unchanged(self, survey_ms)
-  local tbl, known, now = self.tbl, self.known, core.monotonic_ms()
-  if now - self.surveyed_ms < survey_ms then
-    local ends, message, code = tbl.log.stable_ends(tbl.topic, #known.ends)
-    return ends and table.concat(ends, " ") == table.concat(known.ends, " "), message, code
-  end
-  self.surveyed_ms = now
-  local found, message, code = tbl.log.survey(tbl.topic, self.since_ms)
-  return found and found.text == known.text, message, code
-end
-
--- A table that does not update for most of delete.retention.ms rebuilds.
-local function update_interval_ms(tbl, poll_ms)
+-- Returns the time between two polls, and between two updates. A table that does not update for
+-- most of delete.retention.ms rebuilds.
+local function intervals_ms(tbl, partitions)
   local config = tbl.log.changed_config(tbl.topic) or {}
   local retention_ms = tonumber(config["delete.retention.ms"]) or math.huge
-  return math.min(UPDATE_POLLS * poll_ms, retention_ms / 4)
-end
-
---- Returns the time between two checks of an idle topic, and between two updates.
----@param tbl table
----@param partitions integer
----@return integer poll_ms, number rest_ms
-function Lookout.intervals_ms(tbl, partitions)
   local poll_ms = idle_polls.interval_ms(tbl.name, partitions)
-  local rest_ms = update_interval_ms(tbl, poll_ms)
-  return math.max(100, math.floor(math.min(poll_ms, rest_ms))), rest_ms
+  local update_ms = math.min(POLLS_PER_UPDATE * poll_ms, retention_ms / 4)
+  return math.max(POLL_MIN_MS, math.floor(math.min(poll_ms, update_ms))), update_ms
 end
 
---- Yields until the table should be updated, or is no longer wanted.
----@return true?, string?, string?
-function Lookout:rest()
-  local tbl = self.tbl
-  local poll_ms, rest_ms = Lookout.intervals_ms(tbl, #assert(self.known).ends)
-  local until_ms = core.monotonic_ms() + rest_ms
-  local function is_over(arm) return arm() or not self.is_wanted(tbl) end
-  repeat
-    tbl.verified_ms = math.huge
-    if tbl.scheduler:await(is_over, poll_ms) then return true end
-    local asked_ms = core.monotonic_ms()
-    local is_same, message, code = is_unchanged(self, Lookout.survey_interval_ms(poll_ms))
-    local now = core.monotonic_ms()
-    if not is_same or Lookout.has_lapsed(now - self.heard_ms, poll_ms, now - self.began_ms) then
-      self:wake()
-      return is_same ~= nil or nil, message, code
-    end
-    self.heard_ms, tbl.current_ms = now, asked_ms
-  until now >= until_ms
+-- ---- polling ----
+
+-- Returns whether the topic is already another than the table's.
+local function take_first_survey(waiter)
+  local tbl, period, since_ms = waiter.tbl, waiter.period, core.wall_ms()
+  local survey = resume(waiter, tbl.log.survey(tbl.topic, since_ms))
+  if period.survey then return false end -- Another waiter was first.
+  local now = core.monotonic_ms()
+  period.survey, period.since_ms = survey, since_ms
+  period.surveyed_ms, period.polled_ms, period.confirmed_ms = now, now, now
+  same_log.demand(tbl)
+  return same_log.is_other_id(tbl.log_id, survey.topic_id)
+end
+
+local function has_same_survey(waiter)
+  local tbl, period = waiter.tbl, waiter.period
+  period.surveyed_ms = core.monotonic_ms()
+  local survey = resume(waiter, tbl.log.survey(tbl.topic, period.since_ms))
+  if survey.text == period.survey.text then return true end
+  same_log.demand(tbl)
+  return false
+end
+
+local function has_same_ends(waiter)
+  local tbl, list = waiter.tbl, waiter.list
+  for i, log_end in ipairs(resume(waiter, tbl.log.ends(tbl.topic, math.floor(#list / 3)))) do
+    if log_end ~= list[3 * i] then return false end
+  end
+  waiter.period.has_compared = true
   return true
 end
 
-return Lookout
+local function is_unchanged(waiter, poll_ms)
+  local period = waiter.period
+  local is_survey_due = period.polled_ms - period.surveyed_ms >= POLLS_PER_SURVEY * poll_ms
+  if not is_survey_due then return has_same_ends(waiter) end
+  -- A survey covers the ends too, but the first one may have been later than the list.
+  return has_same_survey(waiter) and (period.has_compared or has_same_ends(waiter))
+end
+
+-- Whether unchanged answers no longer show that the log is the verified one.
+local function has_lapsed(tbl, period, poll_ms)
+  local now, known_ms = core.monotonic_ms(), period.confirmed_ms
+  if tbl.verified_ms <= now then known_ms = math.max(known_ms, tbl.verified_ms - poll_ms) end
+  return now - known_ms > poll_ms + GAP_MS or now - period.began_ms > PERIOD_MAX_MS
+end
+
+local function is_background(tbl) return tbl.follower and tbl.follower == coroutine.running() end
+
+-- Returns "changed", "lapsed" or "same".
+local function poll(waiter, poll_ms)
+  local tbl, period, polled_ms = waiter.tbl, waiter.period, core.monotonic_ms()
+  period.polled_ms = polled_ms
+  if not is_unchanged(waiter, poll_ms) then return "changed" end
+  if tbl.idle ~= period or has_lapsed(tbl, period, poll_ms) then return "lapsed" end
+  period.confirmed_ms = core.monotonic_ms()
+  if tbl.verified_ms == -math.huge then return "same" end -- A verification has been demanded.
+  -- This poll stands in for one until the next. The background ends its period when it stops.
+  local until_ms = is_background(tbl) and math.huge or period.confirmed_ms + poll_ms
+  tbl.verified_ms, tbl.current_ms = math.max(tbl.verified_ms, until_ms), polled_ms
+  return "same"
+end
+
+-- Returns false if it has ended early.
+local function sleep(waiter, until_ms)
+  local tbl = waiter.tbl
+  local function is_over()
+    return tbl.idle ~= waiter.period or is_closed(waiter) or tbl.scheduler:stopping()
+  end
+  if tbl.scheduler:can_yield() then
+    return not tbl.scheduler:await(function(arm)
+      arm()
+      return is_over()
+    end, math.max(1, math.ceil(until_ms - core.monotonic_ms())))
+  end
+  while not is_over() do
+    local left_ms = until_ms - core.monotonic_ms()
+    if left_ms <= 0 then return true end
+    core.sleep_ms(math.ceil(math.min(left_ms, SLICE_MS)))
+  end
+  return false
+end
+
+-- Returns whether the topic has changed. It returns false when an update is due.
+local function poll_until(waiter, timeout_ms)
+  local tbl, period = waiter.tbl, waiter.period
+  local poll_ms, update_ms = intervals_ms(tbl, period.survey.partitions)
+  if tbl.follower and not is_background(tbl) then
+    update_ms = math.max(update_ms, BESIDE_FOLLOWER_MS)
+  end
+  local until_ms = core.monotonic_ms() + math.min(timeout_ms, update_ms)
+  local is_due = true -- Even the shortest wait must see a record that is already there.
+  while true do
+    local result = is_due and poll(waiter, poll_ms) or "same"
+    if result ~= "same" then
+      end_period(waiter)
+      return result == "changed"
+    end
+    if core.monotonic_ms() >= until_ms then return false end
+    if not sleep(waiter, math.min(period.polled_ms + poll_ms, until_ms)) then return false end
+    is_due = core.monotonic_ms() >= period.polled_ms + poll_ms
+  end
+end
+
+-- The caller's next request would take as long again to report an outage. It must meet other
+-- failures itself.
+local function with_requests(waiter, f, ...)
+  local came, message, code = failures.catch(f, waiter, ...)
+  if came ~= nil or is_closed(waiter) then return resume(waiter, came) end
+  end_period(waiter)
+  if not transient.is_outage(code) then return false end
+  if waiter.tbl.offline then waiter.tbl.offline:note_result(code) end
+  failures.fail(code, message)
+end
+
+-- ---- waiting ----
+
+local function period_at(tbl, list)
+  local words = {}
+  for i = 3, #list, 3 do words[#words + 1] = ("%.0f"):format(list[i]) end
+  local offsets = table.concat(words, " ")
+  if tbl.idle and tbl.idle.offsets == offsets then return tbl.idle end
+  idle_poller.reset(tbl)
+  tbl.idle = { offsets = offsets, began_ms = core.monotonic_ms() }
+  return tbl.idle
+end
+
+local function await_cluster(waiter, timeout_ms, busy_ms)
+  local period = period_at(waiter.tbl, waiter.list)
+  waiter.period = period
+  if period.survey then return with_requests(waiter, poll_until, timeout_ms) end
+  local came = wait_any(waiter, math.min(busy_ms, QUIET_MS))
+  if came or core.monotonic_ms() - period.began_ms < QUIET_MS then return came end
+  return with_requests(waiter, take_first_survey)
+end
+
+--- As `log.wait_any`, but it may return false early. The caller then updates or waits again. It
+--- raises `closed` if the store or the owner is closed meanwhile, or the list is cancelled.
+---@param tbl table
+---@param list table has every partition
+---@param timeout_ms number
+---@param busy_ms number the limit instead, unless the topic is idle
+---@param owner { closed: boolean }
+---@return boolean|"over" came "over" if the scheduler is stopping
+function idle_poller.await(tbl, list, timeout_ms, busy_ms, owner)
+  local waiter = { tbl = tbl, list = list, owner = owner }
+  if not (tbl.log.survey and list[1]) or timeout_ms == 0 then return wait_any(waiter, busy_ms) end
+  local came = await_cluster(waiter, timeout_ms, busy_ms)
+  if not came and tbl.scheduler:stopping() then return "over" end
+  return came
+end
+
+--- The same for a record that the table has not read.
+---@param tbl table
+---@param deadline number by the monotonic clock
+---@param count? integer of partitions, if the topic need not be asked
+---@return boolean|"over" came
+function idle_poller.await_unread(tbl, deadline, count)
+  local list, left = {}, math.max(0, deadline - core.monotonic_ms())
+  for p = 0, (count or tbl.topic:partitions() or 0) - 1 do
+    list[3 * p + 1], list[3 * p + 2] = tbl.topic, p
+    list[3 * p + 3] = tbl.ends[p] or tbl.positions[p] or 0
+  end
+  local notices_partitions = tbl.scheduler:can_yield() and list[1]
+  local busy_ms = notices_partitions and left or math.min(left, PARTITIONS_MS)
+  return idle_poller.await(tbl, list, left, busy_ms, tbl)
+end
+
+--- Whether polls can take the place of updates.
+---@param tbl table
+---@return boolean
+function idle_poller.is_idle(tbl)
+  return tbl.idle and tbl.idle.survey ~= nil and tbl.verified_ms > -math.huge
+end
+
+--- Call after an update of the background that has found no change. The time that it took is then
+--- no gap between two polls.
+---@param tbl table
+function idle_poller.confirm(tbl)
+  if idle_poller.is_idle(tbl) then tbl.idle.confirmed_ms = core.monotonic_ms() end
+end
+
+return idle_poller

@@ -1,6 +1,7 @@
 -- One round of updating a table: count the partitions, take a cut, read each partition up to it,
 -- and publish. What differs between tables is in a *follower*: memory/follower.lua,
 -- shared/overlay/follower.lua, and that of a cluster's shared table.
+local core = require "sediment.core"
 local failures = require "sediment.table.update.failures"
 local sync = require "sediment.table.update.sync"
 local transient = require "sediment.base.transient"
@@ -56,12 +57,20 @@ end
 ---@param follower sediment.table.follower
 ---@return true?, string?, string?
 return function(round, follower)
+  local tbl = round.tbl
+  local was_demanded = tbl.verified_ms == -math.huge
   for _ = 1, sync.TRIES do
     local done, message, code = failures.results(pcall(attempt, round, follower))
     assert(done ~= nil or message, "a failed round must have a message")
     if follower.conclude then done = follower.conclude(round, done, code) end
-    if done then return true end
     if done == nil then return nil, message, code end
+    if done then
+      -- A table without records has verified all that it can.
+      if was_demanded and tbl.verified_ms == -math.huge then
+        tbl.verified_ms = core.monotonic_ms()
+      end
+      return true
+    end
   end
   return transient.fail(sync.OVERTAKEN, "busy")
 end

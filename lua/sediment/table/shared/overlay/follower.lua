@@ -6,6 +6,7 @@
 local Overlay = require "sediment.table.shared.overlay"
 local core = require "sediment.core"
 local failures = require "sediment.table.update.failures"
+local position = require "sediment.topic.position"
 local record_size = require "sediment.topic.record_size"
 local run_round = require "sediment.table.update.round"
 local same_log = require "sediment.table.update.same_log"
@@ -13,7 +14,7 @@ local steps = require "sediment.table.shared.steps"
 local sync = require "sediment.table.update.sync"
 local versions = require "sediment.table.rules.versions"
 
-local STEP_BYTES, RECORD_BYTES, VERIFY_MS = 256 * 1024, 256, 1000
+local STEP_BYTES, RECORD_BYTES = 256 * 1024, 256
 
 ---@type table
 local follower = {}
@@ -47,6 +48,16 @@ local function usable_build(tbl)
   return build
 end
 
+local function is_of_other_topic(tbl, overlay)
+  if not tbl.log.topic_id then return false end
+  if overlay.topic_id == nil then
+    local saved = overlay.build and tbl.log.saved_topic_id(tbl, overlay.build)
+    local id = saved or same_log.ask_for_id(tbl)
+    overlay.topic_id = overlay.topic_id or id -- Another coroutine may have been first.
+  end
+  return same_log.is_replaced(tbl, overlay.topic_id)
+end
+
 function follower.begin(round, count)
   local tbl = round.tbl
   tbl.partitions = count
@@ -66,7 +77,8 @@ function follower.begin(round, count)
   if overlay.is_unusable or lacks_tombstones or has_lost_partition then
     return reject_overlay(round)
   end
-  return true
+  if not is_of_other_topic(tbl, overlay) then return true end
+  return overlay == tbl.overlay and reject_overlay(round)
 end
 
 function follower.cut(round, count)
@@ -83,35 +95,39 @@ function follower.cut(round, count)
   return overlay.cut
 end
 
+local function digest_of(key, value, timestamp)
+  return position.digest { key = key, value = value, timestamp = timestamp }
+end
+
 local function has_last_record(round, p, own)
-  local tbl, last, last_key = round.tbl, own.last, own.last_key
+  local last = own.last
   if last then
-    return must(same_log.has_record(tbl, round.overlay, p, last.offset, function(key, value, time)
-      return key == last_key and value == last.value and time == last.timestamp
-    end))
+    local digest = digest_of(own.last_key, last.value, last.timestamp)
+    local fingerprint = { offset = last.offset, digest = digest }
+    return same_log.has_record(round.tbl, round.overlay, p, fingerprint, digest_of)
   end
   local has_only_skipped = own.is_empty and own.position > math.max(own.start, 0)
-  return not has_only_skipped or must(same_log.has_none_before(tbl, p, own.position))
+  return not has_only_skipped or same_log.has_none_before(round.tbl, p, own.position)
 end
 
 -- Moves on to where the file is. Returns false if that is corrupt, or of another log.
 local function follow_base(round, p, own)
   local tbl = round.tbl
-  local position, checked, start, last, hash, read_ms = tbl.map:position(p)
-  if not position then return false end
+  local filed, checked, start, last, hash, read_ms = tbl.map:position(p)
+  if not filed then return false end
   if start < 0 then return true end
   local must_verify = round.verifies or not own.base_position
-  if must_verify and not must(same_log.matches_file(tbl, p, last, hash)) then return false end
+  if must_verify and not same_log.matches_file(tbl, p, last, hash) then return false end
 
-  if position >= own.position then
-    if own.base_position then tbl.unreported = tbl.unreported + position - own.position end
+  if filed >= own.position then
+    if own.base_position then tbl.unreported = tbl.unreported + filed - own.position end
     if tbl.log.read_at then
       own.read_at = math.max(own.read_at or -math.huge, tbl.log.read_at(tbl, read_ms))
     end
-    own.position, own.is_partial = position, false
+    own.position, own.is_partial = filed, false
   end
-  if position ~= own.base_position then round.overlay.stale = true end
-  own.base_position, own.is_empty = position, own.is_empty and last < 0
+  if filed ~= own.base_position then round.overlay.stale = true end
+  own.base_position, own.is_empty = filed, own.is_empty and last < 0
   own.checked, own.start = math.max(own.checked, checked), math.max(own.start, start)
   return true
 end
@@ -238,8 +254,7 @@ end
 ---@param tbl table
 ---@return true?, string?, string?
 return function(tbl)
-  local now = core.monotonic_ms()
-  local verifies = not tbl.log.pins_topic and now - tbl.verified_ms >= VERIFY_MS
-  if verifies then tbl.verified_ms = now end
+  local verifies = not tbl.log.pins_topic and same_log.is_due(tbl)
+  if verifies then tbl.verified_ms = core.monotonic_ms() end
   return run_round({ tbl = tbl, work = 0, steps = 0, verifies = verifies }, follower)
 end
