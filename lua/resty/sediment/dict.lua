@@ -51,6 +51,12 @@ local function to_int(number)
   return number < 0 and 0 - math.floor(-number) or math.floor(number)
 end
 
+local function to_flags(flags)
+  if not flags then return 0 end
+  if flags == true then return 1 end
+  return type(flags) == "cdata" and tonumber(flags) or flags
+end
+
 local function outcome(result, problem)
   if problem then return nil, problem end
   return result
@@ -103,7 +109,7 @@ local function new_setter(operation)
     local name, problem = to_key(key)
     if not name then return nil, problem end
     if not IS_VALUE[type(value)] then return nil, "bad value type" end
-    flags = flags == true and 1 or type(flags) == "cdata" and tonumber(flags) or flags or 0
+    flags = to_flags(flags)
     if type(flags) ~= "number" then
       error(("cannot convert '%s' to 'int'"):format(type(flags)), 2)
     elseif value == nil and operation ~= operations.set then

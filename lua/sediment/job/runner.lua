@@ -352,7 +352,7 @@ end
 ---@field source table
 ---@field committer table
 ---@field script table
----@field batch sediment.table.kv.batch
+---@field batch sediment.table.batch
 ---@field committed { records: integer, dead_letters: integer, late: integer }
 ---@field recovers_at? integer after `recover`: the count of records at which it has recovered
 ---@field has_begun? boolean

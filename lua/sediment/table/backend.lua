@@ -59,7 +59,7 @@ local backend = {}
 ---@field survey? fun(topic: any, since_ms: integer): sediment.table.survey?, string?, string?
 ---@field timeout_ms? fun(store: any): integer
 ---@field load? function fills an empty in-memory table in bulk
----@field snapshot_open? function see snapshot.lua
+---@field snapshot_open? function see memory/snapshot/init.lua
 ---@field snapshot_begin? function
 
 local CAPABILITIES = {

@@ -109,11 +109,15 @@ local function add_expiry_methods(Table, check_open)
     key = class.to_key(key, "incr")
     local by, init, ms, sync = atomic.incr_arguments(access.TABLE, step, options)
     -- The general path reports why a kv's topic is unusable, or continues with its successor.
-    if self.direct and not sync and (not self.kv or self.log.check_topic(self.topic)) then
+    local is_direct = self.direct and not sync
+    if is_direct and (not self.kv or self.log.check_topic(self.topic)) then
       local sum, message, code = write.incr(self, key, by, init, ms)
-      if sum then retention.note_life(self, init and (ms or math.huge) or 0) end
-      if sum then return sum end
       if sum == nil then return nil, message, code end
+      if sum then
+        local life_ms = init and (ms or math.huge)
+        if life_ms and life_ms > self.longest_life_ms then retention.note_life(self, life_ms) end
+        return sum
+      end
     end
     return atomic.incr(write.modify, nil, self, key, by, init, ms, sync)
   end
@@ -181,7 +185,7 @@ function class.new()
   ---@field name string the topic
   ---@field package iterate function
   ---@field package find function
-  ---@field package returned sediment.table.rules.returned_offsets
+  ---@field package returned sediment.table.returned_offsets
   local Table = { __name = "sediment.table", __newindex = reject_field, __tostring = to_string }
   Table.__index, Table.__close = Table, close
   local check_open = open_check_for(Table)

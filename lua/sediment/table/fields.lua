@@ -6,7 +6,7 @@ local offsets = require "sediment.table.rules.returned_offsets"
 local fields = {}
 
 ---@class sediment.table.fields
---- table/init.lua:
+--- init.lua:
 ---@field log sediment.table.log
 ---@field scheduler sediment.scheduler
 ---@field store any
@@ -18,12 +18,12 @@ local fields = {}
 ---@field format sediment.format|false of the values, unless that is JSON
 ---@field has_callbacks boolean an update calls functions of the program
 ---@field pace function|false lets other work run during a long read
---- memory.lua or shared.lua:
+--- memory/init.lua or shared/init.lua:
 ---@field closed boolean
 ---@field map any the shared file, or false
 ---@field note string|false|nil for `stats`
 ---@field note_code string|false|nil
---- The follower (round.lua):
+--- The follower (update/round.lua):
 ---@field partitions integer
 ---@field positions table<integer, integer> the next offset to read, unless the file has it
 ---@field ends table<integer, integer> the log ends at the last update
@@ -36,20 +36,20 @@ local fields = {}
 --- update/idle_poller.lua:
 ---@field idle sediment.table.idle_period|false
 ---@field current_ms number when it last found the table current
---- freshness.lua:
+--- kv/freshness.lua:
 ---@field is_current function|false of store:kv; false unless the map surely has every record
 ---@field current_sum integer|false log.bounds_sum before its last update
---- concurrent_reads.lua:
+--- kv/concurrent_reads.lua:
 ---@field read_update sediment.table.read_update|false the one in flight
---- kv_topic.lua:
----@field kv sediment.table.kv.topic|false
---- retention.lua:
+--- kv/topic.lua:
+---@field kv sediment.table.kv_topic|false
+--- rules/retention.lua:
 ---@field retention sediment.table.rules.retention|false
 ---@field longest_life_ms number that a write has asked for
---- offsets.lua:
----@field returned sediment.table.rules.returned_offsets
---- scheduling.lua:
----@field fetch_timeout sediment.table.update.fetch_timeout|false
+--- rules/returned_offsets.lua:
+---@field returned sediment.table.returned_offsets
+--- update/background.lua:
+---@field fetch_timeout sediment.table.fetch_timeout|false
 ---@field follower thread|false the coroutine that follows the topic
 ---@field retry sediment.retry|false of a table that follows it
 ---@field updates_on_read boolean nothing follows the topic in the background any more
@@ -57,19 +57,19 @@ local fields = {}
 ---@field watchers table|false
 
 ---@class sediment.table.memory_fields : sediment.table.fields
---- memory.lua:
+--- memory/init.lua:
 ---@field on_change function|false
 ---@field time integer|false of a past state
 ---@field is_readonly string|false why, if its key format cannot be written
 ---@field follow boolean
 ---@field prefix string|false
 ---@field is_open boolean whether anyone can read it yet
----@field unlocked_update table stands in for a turn where nothing can yield
+---@field unlocked_update table stands in for the lock where nothing can yield
 --- memory/contents.lua:
 ---@field values table<string, any>
 ---@field live integer the number of values
 ---@field added integer how many keys were ever added
----@field origins sediment.table.memory.origins
+---@field origins sediment.table.origins
 ---@field indexes table|false
 ---@field versions table<string, sediment.table.version[]>
 ---@field unsettled table<string, true>
@@ -86,16 +86,16 @@ local fields = {}
 ---@field last table<integer, table> the last records, by which a recreated topic is detected
 ---@field read_at table<integer, number> when the last round began
 ---@field summary integer|false log.bounds_sum at that time
---- memory/lending.lua:
+--- memory/invalidation.lua:
 ---@field edited table<string, any>
 ---@field texts table<string, string>|false
 --- memory/published.lua:
 ---@field before sediment.table.before|false
---- memory/queue.lua:
+--- memory/cursor.lua:
 ---@field cursors table|false
 --- memory/reclaimed.lua:
 ---@field searches table<integer, sediment.table.search>|false
---- snapshot.lua:
+--- memory/snapshot/init.lua:
 ---@field origin "log"|"snapshot"
 ---@field snapshot_name string|false
 ---@field snapshot_every any
@@ -111,7 +111,7 @@ local fields = {}
 ---@field has_lossy_values boolean the snapshot had decoded JSON
 
 ---@class sediment.table.shared_fields : sediment.table.fields
---- shared.lua:
+--- shared/init.lua:
 ---@field source any what reads use: the map, an overlay, or false
 ---@field writable boolean
 ---@field ordered boolean
@@ -123,13 +123,13 @@ local fields = {}
 ---@field evict function|false
 --- shared/peers.lua:
 ---@field peers table|false
---- shared/on_change.lua:
+--- shared/changes/on_change.lua:
 ---@field feed table|false
---- shared/readonly.lua:
+--- shared/overlay/follower.lua:
 ---@field overlay table|false
 ---@field rejected_build integer|false
 ---@field unreported integer changes that `update` has not returned yet
---- shared/steps.lua and scheduling.lua:
+--- shared/steps.lua and update/background.lua:
 ---@field deferred boolean|thread
 ---@field is_lagging boolean
 ---@field must_block boolean for a read that cannot yield

@@ -13,6 +13,30 @@ local warnings = require "sediment.table.rules.warnings"
 
 local state_table = {}
 
+local NO_TOPIC = "there is no topic '%s'; store:kv(name) creates one that keeps its keys"
+local CANNOT_FOLLOW = "bad argument #2 to 'table' (follow: the scheduler cannot start it from "
+  .. "here; open the table inside a coroutine of the event loop)"
+local NO_CODEC = { decode = false, encode = false }
+
+local function open_topic(log, store, name, options)
+  if options.topic then return options.topic end
+  local topic, message, code = log.open_topic(store, name)
+  if code == "unknown_topic" then message = NO_TOPIC:format(name) end
+  return topic, message, code
+end
+
+local function codec_of(tbl, options, format)
+  if not (options.decode or options.format) then return NO_CODEC end
+  return codecs.new(tbl.name, options, format, warnings.of(tbl))
+end
+
+-- A read of a kv updates it, unless the background follows a cluster.
+local function make_kv(tbl, options)
+  local follows_cluster = options.follow and tbl.log.waits_on_network or false
+  tbl.kv = { follows_cluster = follows_cluster }
+  if not follows_cluster then tbl.is_current = tbl.log.is_current end
+end
+
 ---@param log sediment.table.log
 ---@param scheduler sediment.scheduler
 ---@param store table
@@ -22,35 +46,26 @@ local state_table = {}
 function state_table.open(log, scheduler, store, name, options)
   backend.check(log, options)
   if options.snapshot_name then scheduler:mode("table{snapshot=}", "work") end
-  local topic, message, code = options.topic, nil, nil
-  if not topic then topic, message, code = log.open_topic(store, name) end
-  if code == "unknown_topic" then
-    message = "there is no topic '" .. name .. "'; store:kv(name) creates one that keeps its keys"
-  end
+  local topic, message, code = open_topic(log, store, name, options)
   if not topic then return nil, message, code end
-  local codec = { decode = false, encode = false } ---@type table?
-  local values, keys
+
+  local values, keys, codec
   log, values, keys = formats.prepare(log, scheduler, store, name, options)
   local common = fields.new({ log = log, scheduler = scheduler, store = store, name = name }, topic)
-  if options.decode or options.format then
-    codec, message, code = codecs.new(name, options, values, warnings.of(common))
-  end
+  codec, message, code = codec_of(common, options, values)
   if not codec then return nil, message, code end
-  common.decode, common.encode = codec.decode, codec.encode
-  common.format = values or false
+  common.decode, common.encode, common.format = codec.decode, codec.encode, values or false
   common.has_callbacks = (options.on_change or options.decode or options.index) ~= nil
   common.pace = scheduler:pacer(options.follow or options.time) or false
-  local asks = options.is_fresh and not (options.follow and log.waits_on_network)
-  common.is_current = asks and log.is_current or false
-  common.kv = options.is_fresh and { follows_cluster = not asks } or false
+  if options.is_fresh then make_kv(common, options) end
+
   local open = options.shared and open_shared or open_in_memory ---@type function
   local tbl
   tbl, message, code = open(common, options)
   if not tbl then return nil, message, code end
   if not options.follow or background.follow(tbl) then return keyed.wrap(tbl, keys) end
   tbl:close()
-  error("bad argument #2 to 'table' (follow: the scheduler cannot start it from here; "
-    .. "open the table inside a coroutine of the event loop)", 0)
+  error(CANNOT_FOLLOW, 0)
 end
 
 return state_table

@@ -50,7 +50,9 @@ function direct.get(dict, key)
     value = shared.number
   end
   dict.depth = 0
-  return size ~= DECLINED, value, size ~= ABSENT and flags ~= 0 and flags or nil
+  if size == DECLINED then return false end
+  if size == ABSENT or flags == 0 then return true, value end
+  return true, value, flags
 end
 
 local function catch_up(handle, key, offset, p, partitions, status)

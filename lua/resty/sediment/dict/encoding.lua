@@ -27,8 +27,9 @@ end
 ---@return string|number|boolean
 function encoding.to_value(kind, payload)
   if kind == "s" then return payload end
-  local value = BOOLEANS[payload] ---@type number|boolean|nil
-  if kind ~= "b" then value = kind == "n" and (SPECIAL[payload] or tonumber(payload)) or nil end
+  local value ---@type number|boolean|nil
+  if kind == "b" then value = BOOLEANS[payload] end
+  if kind == "n" then value = SPECIAL[payload] or tonumber(payload) end
   if value == nil then error(encoding.MALFORMED) end
   return value
 end
@@ -108,7 +109,8 @@ function encoding.pop(list, at_head)
   local length, start = encoding.length(list)
   local at = start
   local first, last = locate(list, at)
-  for _ = 2, at_head and 1 or length do
+  local index = at_head and 1 or length
+  for _ = 2, index do
     at = last + 1
     first, last = locate(list, at)
   end

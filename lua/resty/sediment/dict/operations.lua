@@ -110,7 +110,8 @@ function operations.incr(handle, key, step, init, ms)
   modify(handle, key, function(text, _, now)
     local kind, expires, flags, payload = live(text, now)
     sum, problem = nil, kind and "not a number" or "not found"
-    if kind ~= "n" and (kind or not init) then return nil end
+    local is_created = init and not kind
+    if kind ~= "n" and not is_created then return nil end
     local old = kind and encoding.to_value(kind, payload) or init
     local _, digits = encoding.to_payload(old + step * 1.0) -- Lua's integers would wrap.
     sum = encoding.to_value("n", digits)
@@ -153,8 +154,9 @@ function operations.pop(handle, key, at_head)
   local value, problem
   modify(handle, key, function(text, _, now)
     local kind, expires, _, list = live(text, now)
-    value, problem = nil, kind and kind ~= "l" and "value not a list" or nil
-    if problem or not list then return nil end
+    value, problem = nil, nil
+    if kind and kind ~= "l" then problem = "value not a list" end
+    if kind ~= "l" then return nil end
     local rest
     value, rest = encoding.pop(list, at_head)
     if not rest then return false end

@@ -16,7 +16,7 @@ end
 
 --- Takes the arguments of reading.of_log after the timeout.
 ---@param store table
----@param fetch_timeout sediment.table.update.fetch_timeout
+---@param fetch_timeout sediment.table.fetch_timeout
 ---@return table? reader, string?, string?
 return function(store, fetch_timeout, ...)
   local usual = store.agents

@@ -9,16 +9,16 @@ local WEAK_KEYS, MAIN = { __mode = "k" }, {}
 
 local running = setmetatable({}, WEAK_KEYS) -- the batch of each coroutine
 
----@class sediment.table.kv.batch
+---@class sediment.table.batch
 ---@field updates table<table, { writes: integer, until_ms: number }> the last of each table
 local Batch = {}
 Batch.__index = Batch
 
----@return sediment.table.kv.batch
+---@return sediment.table.batch
 function Batch.new() return setmetatable({ updates = setmetatable({}, WEAK_KEYS) }, Batch) end
 
 --- The batch that the caller is part of.
----@return sediment.table.kv.batch?
+---@return sediment.table.batch?
 function Batch.current() return running[coroutine.running() or MAIN] end
 
 local function leave(thread, outer, ok, ...)

@@ -15,9 +15,9 @@ local CHECK_MS, SLACK_MS = 200, 2000
 ---@field until_ms number when another read takes over, in case the host has dropped this one
 ---@field is_over boolean
 ---@field results? { [1]: true?, [2]: string?, [3]: string? } unless it has raised an error
----@field [string] any see turn.claim
+---@field [string] any see lock.claim
 
-local function is_closed(tbl) return tbl.closed or tbl.life.closed end
+local is_closed = backend.is_closed
 
 local function is_lost(update)
   return core.monotonic_ms() >= update.until_ms or lock.is_abandoned(update)

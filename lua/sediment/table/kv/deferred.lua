@@ -16,7 +16,7 @@ local IDLE = "sediment: the table %s calls on_change only after its first use in
 local function open(self, method)
   if self.closed then error("use after close: the table is closed", 3) end
   local tbl, message, code = self.open()
-  self.opened = self.opened or not self.closed and tbl or false
+  if tbl and not (self.opened or self.closed) then self.opened = tbl end
   if tbl and tbl ~= self.opened then tbl:close() end
   if self.closed then return nil, "the table was closed while it opened", "closed" end
   return self.opened, message, code

@@ -2,6 +2,7 @@
 -- the program's callbacks, and `update` still reports every change.
 local Batch = require "sediment.table.kv.batch"
 local Scheduler = require "sediment.scheduler"
+local backend = require "sediment.table.backend"
 local concurrent_reads = require "sediment.table.kv.concurrent_reads"
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
@@ -15,7 +16,7 @@ local PATIENCE_MS, BLOCKING_MS, PAUSE_MS = 5000, 100, 10
 local BLOCKED = "the table %s cannot be read: an open transaction in partition %d may hide "
   .. "later writes"
 
-local function is_closed(tbl) return tbl.closed or tbl.life.closed end
+local is_closed = backend.is_closed
 
 local function unless_closed(tbl, ...)
   if is_closed(tbl) then return nil, "the table was closed during the read", "closed" end
@@ -33,7 +34,8 @@ end
 local function patience_ms(tbl)
   local scheduler = tbl.scheduler
   if not tbl.log.waits_on_network then return 0 end
-  return (scheduler == Scheduler.blocking or scheduler:can_yield()) and PATIENCE_MS or BLOCKING_MS
+  if scheduler == Scheduler.blocking or scheduler:can_yield() then return PATIENCE_MS end
+  return BLOCKING_MS
 end
 
 --- An update stops at an open transaction. On a cluster, one that was acknowledged stays open until
@@ -71,7 +73,8 @@ local function ask_log(tbl)
   if not tbl.log.pins_topic then same_log.demand_identity(tbl) end
   done, message, code = catch_up(tbl)
   if done then done, message, code = freshness.reach_ends(tbl, patience_ms(tbl), catch_up) end
-  tbl.current_sum = done and tbl.topic == topic and sum or false
+  tbl.current_sum = false
+  if done and tbl.topic == topic then tbl.current_sum = sum or false end
   return done, message, code
 end
 

@@ -26,12 +26,12 @@ local OPTIONS = {
 local function problem_of(given)
   for name in pairs(given) do
     if not OPTIONS[name] then
-      return table_options.has(name) and name .. ": use store:table for this option"
-        or check.unknown_option(name, OPTIONS)
+      if table_options.has(name) then return name .. ": use store:table for this option" end
+      return check.unknown_option(name, OPTIONS)
     end
   end
   if given.shared ~= nil and given.shared ~= true then return "shared: it is always shared" end
-  return given.offline and not given.follow and "offline requires the follow option"
+  if given.offline and not given.follow then return "offline requires the follow option" end
 end
 
 -- A usage error must come before the topic is created.
@@ -67,18 +67,22 @@ local function prepare_topic(store, name, create)
   return retention.require_none(store, name, topic)
 end
 
-local function open(store, name, options, create)
-  local tbl, message, code, done
-  if options.offline then -- It must open while the brokers cannot be asked.
-    tbl, message, code = store:table(name, options)
-    if not tbl and code ~= "unknown_topic" then return nil, message, code end
-    if tbl and tbl.offline and tbl.offline.is_away then return tbl end
-  end
-  done, message, code = prepare_topic(store, name, create)
-  if tbl and not done then tbl:close() end
+local function open_online(store, name, options, create)
+  local done, message, code = prepare_topic(store, name, create)
   if not done then return nil, message, code end
-  if tbl then return tbl end
   return store:table(name, options)
+end
+
+-- It must open while the brokers cannot be asked, so the topic is checked afterward.
+local function open_offline(store, name, options, create)
+  local tbl, message, code = store:table(name, options)
+  if code == "unknown_topic" then return open_online(store, name, options, create) end
+  if not tbl then return nil, message, code end
+  if tbl.offline and tbl.offline.is_away then return tbl end
+  local done, why, its_code = prepare_topic(store, name, create)
+  if done then return tbl end
+  tbl:close()
+  return nil, why, its_code
 end
 
 ---@param store table of either backend
@@ -89,6 +93,7 @@ end
 ---@return sediment.table?, string?, string?
 function kv.open(store, name, given, scheduler, create)
   local options = take(name, given, scheduler or Scheduler.blocking)
+  local open = options.offline and open_offline or open_online
   local tbl, message, code = open(store, name, options, create or store.topic)
   if not tbl then return nil, message, code end
   if not options.format and dict_topic.is_read_by(tbl) then

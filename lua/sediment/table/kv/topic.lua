@@ -1,11 +1,12 @@
 -- Keeps a table of store:kv on the topic that has its name now, as long as that keeps its keys.
 local backend = require "sediment.table.backend"
+local failures = require "sediment.table.update.failures"
 local offsets = require "sediment.table.rules.returned_offsets"
 local retention = require "sediment.table.rules.retention"
 
 local kv_topic = {}
 
----@class sediment.table.kv.topic
+---@class sediment.table.kv_topic
 ---@field follows_cluster boolean whether its reads leave all updates to the background
 ---@field contents? any identifies what was built from the topic whose configs were last checked
 ---@field message? string why the last update has found a cluster's topic unusable
@@ -13,36 +14,44 @@ local kv_topic = {}
 
 local DELETED = "topic '%s' was deleted; store:kv creates it again"
 
-local function is_closed(tbl) return tbl.closed or tbl.life.closed end
+local is_closed, must = backend.is_closed, failures.must
 
 local function log_end(tbl)
+  if not tbl.source then return 0 end
   local highest = 0
-  for p = 0, tbl.source and tbl.partitions - 1 or -1 do
+  for p = 0, tbl.partitions - 1 do
     highest = math.max(highest, tbl.source:position(p) or math.huge)
   end
   return highest
 end
 
-local function reopen(tbl)
+local function move_to_new_topic(tbl)
   local old, old_end = tbl.topic, log_end(tbl)
   local topic, message, code = tbl.log.open_topic(tbl.store, tbl.name)
   if code == "unknown_topic" then message = DELETED:format(tbl.name) end
-  local done = topic
-  if done then done, message, code = retention.require_none(tbl.store, tbl.name, topic) end
-  if done and tbl.topic == old then -- Otherwise another coroutine was first.
-    done, message, code = tbl.switch_topic(tbl, topic)
-    if done then offsets.invalidate(tbl.returned, old_end) end
-  end
+  must(topic, message, code)
+  must(retention.require_none(tbl.store, tbl.name, topic))
+  if tbl.topic ~= old then return true end -- Another coroutine was first.
+  must(tbl.switch_topic(tbl, topic))
+  offsets.invalidate(tbl.returned, old_end)
+  return true
+end
+
+local function reopen(tbl)
+  local done, message, code = failures.catch(move_to_new_topic, tbl)
   if is_closed(tbl) then return backend.closed() end
   return done, message, code
 end
 
--- Without topic ids, only a rebuild or a first key hints at a new topic, which may have the
--- brokers' defaults.
+local function contents_of(tbl)
+  local keys, _, build = tbl.source:count()
+  if keys == 0 then return "empty" end
+  return tbl.source == tbl.map and build or tbl.source
+end
+
+-- On a cluster, a rebuild or a first key may mean a new topic, with the brokers' defaults.
 local function check_rebuilt(tbl)
-  local kv, source = tbl.kv, tbl.source
-  local keys, _, build = source:count()
-  local contents = keys == 0 and "empty" or source == tbl.map and build or source
+  local kv, contents = tbl.kv, contents_of(tbl)
   if kv.contents and kv.contents ~= contents then
     local done, message, code = retention.require_none(tbl.store, tbl.name, tbl.topic)
     if not done then return nil, message, code end
@@ -61,7 +70,14 @@ function kv_topic.check(tbl)
   return done, message, code
 end
 
-local function unknown() return false end
+local function never() return false end
+
+-- Until the topic is usable again, reads of a table that follows it raise that failure.
+local function note_cluster_result(tbl, message, code)
+  if code and code ~= "unknown_topic" and code ~= "policy" then return end
+  tbl.kv.message, tbl.kv.code = message, code
+  if tbl.kv.follows_cluster then tbl.is_current = code ~= nil and never end
+end
 
 --- Calls `update(tbl, finish)` for the present topic, and returns as that.
 ---@param tbl table
@@ -69,7 +85,6 @@ local function unknown() return false end
 ---@param finish? boolean
 ---@return true?, string?, string?
 function kv_topic.update(tbl, update, finish)
-  local kv = tbl.kv
   local done, message, code = kv_topic.check(tbl)
   if not done then return nil, message, code end
   done, message, code = update(tbl, finish)
@@ -82,10 +97,7 @@ function kv_topic.update(tbl, update, finish)
   if done and not (tbl.offline and tbl.offline.is_away) then
     done, message, code = backend.unless_closed(tbl, check_rebuilt)
   end
-  if done or code == "unknown_topic" or code == "policy" then
-    kv.message, kv.code = message, code
-    if kv.follows_cluster then tbl.is_current = code ~= nil and unknown end
-  end
+  note_cluster_result(tbl, message, code)
   return done, message, code
 end
 

@@ -200,8 +200,9 @@ function contents.apply(update, p, key, text, offset, timestamp, deadline)
   local tbl = update.tbl
   local is_spread, is_observed = tbl.partitions > 1, tbl.on_change or tbl.cursors
   if is_spread and text and contents.forgotten_in(tbl, key, p, timestamp) then return false end
+  local is_elsewhere = is_spread and (contents.locate(tbl, key) or p) ~= p
   local version, list
-  if tbl.versions[key] or is_spread and (contents.locate(tbl, key) or p) ~= p then
+  if is_elsewhere or tbl.versions[key] then
     version = version_of(p, text, offset, timestamp)
     list = list_with(tbl, key, version)
     if versions.winner(list) ~= version then return hide(tbl, key, version, list) end
@@ -252,7 +253,8 @@ end
 function contents.recover(update, p, key, text, offset, timestamp, deadline)
   local tbl = update.tbl
   local known = versions.find(contents.versions(tbl, key), p)
-  if known and known.offset == origins.UNKNOWN and text and not tbl.versions[key] then
+  local lacks_origin = known and known.offset == origins.UNKNOWN
+  if lacks_origin and text and not tbl.versions[key] then
     origins.set(tbl.origins, key, p, offset, timestamp, deadline)
     return true
   end

@@ -49,7 +49,8 @@ function Cursor:next()
   if not change or published.view(self.tbl) then return nil end
   local expiries = self.noted[change]
   -- The report of an absent key stands for its last expiry.
-  if expiries and expiries > (self.tbl.values[change] == nil and 1 or 0) then
+  local implied = expiries and self.tbl.values[change] == nil and 1 or 0
+  if expiries and expiries > implied then
     self.noted[change] = expiries - 1
     return true, change
   end

@@ -9,7 +9,8 @@ local function remaining(set, before, visited, count)
   for key in pairs(set) do
     if not is_visited[key] then keys[#keys + 1] = key end
   end
-  for key in pairs(before and published.entries(before) or {}) do
+  if not before then return keys end
+  for key in pairs(published.entries(before)) do
     if not is_visited[key] and set[key] == nil then keys[#keys + 1] = key end
   end
   return keys
@@ -28,13 +29,18 @@ return function(tbl, set, prefix, counter, name, place)
   local known, length, is_done = tbl[counter], #prefix, false
   return function()
     if is_done then return nil end
-    if not listed and (tbl[counter] ~= known or tbl.before and published.view(tbl)) then
+    local may_have_grown = tbl[counter] ~= known or tbl.before and published.view(tbl)
+    if may_have_grown and not listed then
       listed, count = remaining(set, tbl.before, visited, count), 0
     end
     while not is_done do
       count = count + 1
-      if listed then key = listed[count] else key = next(set, key) end
-      if not listed then visited[count] = key end
+      if listed then
+        key = listed[count]
+      else
+        key = next(set, key)
+        visited[count] = key
+      end
       is_done = key == nil
       if key ~= nil and (length == 0 or key:sub(1, length) == prefix) then
         local old = tbl.before and published.entry(tbl, key)

@@ -19,7 +19,8 @@ function lookahead.fetch(tbl, key, p, offset)
   local found, its_key, value, _, headers = reader:next()
   reader:close()
   if not found and its_key then return nil, its_key, value end
-  return found == offset and its_key == key and value or false, headers
+  if found ~= offset or its_key ~= key then return false end
+  return value or false, headers
 end
 
 local function collect(reader, update, p, found)

@@ -10,15 +10,15 @@ local PARTITIONS = 0x1000000 -- A slot is row * PARTITIONS + partition.
 --- The offset of a key from a version 1 snapshot.
 origins.UNKNOWN = -1
 
----@class sediment.table.memory.origins
+---@class sediment.table.origins
 ---@field slots table<string, integer>
 ---@field deadlines table<string, integer>
 ---@field rows table<integer, table> key, offset, timestamp, ...; `size` fields; `free` rows
 
----@return sediment.table.memory.origins
+---@return sediment.table.origins
 function origins.new() return { slots = {}, rows = {}, deadlines = {} } end
 
----@param self sediment.table.memory.origins
+---@param self sediment.table.origins
 ---@param p integer
 ---@return table
 function origins.rows(self, p)
@@ -26,7 +26,7 @@ function origins.rows(self, p)
   return self.rows[p]
 end
 
----@param self sediment.table.memory.origins
+---@param self sediment.table.origins
 ---@param key string
 function origins.remove(self, key)
   if self.deadlines[key] then self.deadlines[key] = nil end
@@ -36,7 +36,7 @@ function origins.remove(self, key)
   self.slots[key], rows[row], rows[row + 1], rows.free = nil, false, rows.free, row
 end
 
----@param self sediment.table.memory.origins
+---@param self sediment.table.origins
 ---@param key string
 ---@param p integer
 ---@param offset integer
@@ -62,7 +62,7 @@ function origins.set(self, key, p, offset, timestamp, deadline)
 end
 
 --- Iterates over row, key, offset and timestamp of a partition's keys.
----@param self sediment.table.memory.origins
+---@param self sediment.table.origins
 ---@param values table
 ---@param p integer
 ---@param below? integer only keys with a lower offset
@@ -82,7 +82,7 @@ function origins.each(self, values, p, below)
   end, nil, -2
 end
 
----@param self sediment.table.memory.origins
+---@param self sediment.table.origins
 ---@param values table
 ---@param key string one that has a value
 ---@return integer offset

@@ -41,18 +41,24 @@ function published.after_failure(tbl, has_raised)
   end
 end
 
+local function entry_at(undo, row)
+  local value, extras = undo[row + 1], undo[row + 6] or ABSENT
+  if rawequal(value, ABSENT) then return ABSENT end
+  return {
+    value = value, offset = undo[row + 2] or nil, timestamp = undo[row + 3],
+    partition = undo[row + 4], text = undo[row + 5] or nil,
+    deadline = extras.deadline, is_edited = extras.is_edited, places = extras.places,
+  }
+end
+
 --- Returns the old entries by key. The first row of a key has its published entry.
 ---@param before sediment.table.before
 ---@return table<string, table>
 function published.entries(before)
   local entries, undo = before.entries, before.undo
   for row = 1, before.size, FIELDS do
-    local key, value, extras = undo[row], undo[row + 1], undo[row + 6] or ABSENT
-    entries[key] = entries[key] or rawequal(value, ABSENT) and ABSENT or {
-      value = value, offset = undo[row + 2] or nil, timestamp = undo[row + 3],
-      partition = undo[row + 4], text = undo[row + 5] or nil,
-      deadline = extras.deadline, is_edited = extras.is_edited, places = extras.places,
-    }
+    local key = undo[row]
+    entries[key] = entries[key] or entry_at(undo, row)
   end
   before.size = 0
   return entries
@@ -61,8 +67,9 @@ end
 local function extras_of(tbl, key)
   local deadline, is_edited = tbl.origins.deadlines[key], tbl.edited[key]
   if not (deadline or is_edited or tbl.indexes) then return false end
-  local places = tbl.indexes and {}
-  for name, index in pairs(tbl.indexes or ABSENT) do places[name] = index.places[key] end
+  if not tbl.indexes then return { deadline = deadline, is_edited = is_edited } end
+  local places = {}
+  for name, index in pairs(tbl.indexes) do places[name] = index.places[key] end
   return { deadline = deadline, is_edited = is_edited, places = places }
 end
 
@@ -103,7 +110,8 @@ local function locate_loaded(tbl, before)
   local rows, position = origins.rows(tbl.origins, 0), before.positions[0] or 0
   for row = 1, rows.size, 3 do
     local entry = rows[row] and before.entries[rows[row]]
-    if entry and entry ~= ABSENT and not entry.offset and rows[row + 1] < position then
+    local lacks_origin = entry and entry ~= ABSENT and not entry.offset
+    if lacks_origin and rows[row + 1] < position then
       entry.offset, entry.timestamp, entry.partition = rows[row + 1], rows[row + 2], 0
     end
   end
@@ -116,9 +124,10 @@ end
 ---@return table?
 function published.entry(tbl, key, with_origin)
   local before = published.view(tbl)
-  local entry = before and published.entries(before)[key]
-  if not (before and entry) or entry == ABSENT then return entry or nil end
-  local must_decode = entry.is_edited and entry.text -- lending.lua
+  if not before then return nil end
+  local entry = published.entries(before)[key]
+  if not entry or entry == ABSENT then return entry end
+  local must_decode = entry.is_edited and entry.text -- invalidation.lua
   if (with_origin or must_decode) and not entry.offset then locate_loaded(tbl, before) end
   if must_decode then
     entry.value, entry.is_edited = tbl.decode(entry.text, key, entry.partition, entry.offset), nil
@@ -144,8 +153,10 @@ end
 ---@return integer
 function published.group_size(tbl, group, size, name, place)
   local before = published.view(tbl)
-  for key, entry in pairs(before and published.entries(before) or ABSENT) do
-    size = size + (published.is_member(entry, name, place) and 1 or 0) - (group[key] and 1 or 0)
+  if not before then return size end
+  for key, entry in pairs(published.entries(before)) do
+    if published.is_member(entry, name, place) then size = size + 1 end
+    if group[key] then size = size - 1 end
   end
   return size
 end

@@ -65,8 +65,8 @@ access.JOB_TRANSACTION = new_signature(1, access.UNCOMMITTED, { partition = true
 ---@param key string
 ---@return boolean
 function access.covers(tbl, key)
-  local prefix = tbl.prefix
-  return not (tbl.time or tbl.is_readonly or prefix and key:sub(1, #prefix) ~= prefix)
+  if tbl.time or tbl.is_readonly then return false end
+  return not tbl.prefix or key:sub(1, #tbl.prefix) == tbl.prefix
 end
 
 --- The caller may edit the value and then fail, so nobody else has it.
@@ -87,7 +87,8 @@ end
 ---@param instant? sediment.table.instant
 ---@return any
 function access.own_value(tbl, key, text, deadline, instant)
-  if not text or deadline and deadline <= deadlines.now(tbl, instant) then return nil end
+  if not text then return nil end
+  if deadline and deadline <= deadlines.now(tbl, instant) then return nil end
   if not tbl.decode then return text end
   return (tbl.decode(text, key, access.UNCOMMITTED, access.UNCOMMITTED))
 end
@@ -190,26 +191,26 @@ end
 ---@param key string
 ---@param value any
 ---@param options any
----@return true?, any, any, sediment.table.rules.change?, integer?
+---@return true?, any, any, sediment.table.change?, integer?
 function access.prepare(signature, tbl, method, key, value, options)
   local message, code = tbl.before_write(tbl, key)
   if message and (value ~= nil or method == "delete") then return nil, message, code end
-  if (tbl.encode or tbl.format or value == nil) and method ~= "delete" then
+  local has_encoder = tbl.encode or tbl.format
+  if method ~= "delete" and (has_encoder or value == nil) then
     value = encode(signature, tbl, method, value)
   end
   local kind = type(value)
-  if kind == "number" and not (tbl.encode or tbl.format) then
-    check_number(signature, tbl, method, value)
+  if kind == "number" and not has_encoder then check_number(signature, tbl, method, value) end
+  if options == nil and method ~= "add" then
+    if value and tbl.longest_life_ms < HUGE then retention.note_life(tbl, HUGE) end
+    return true, value
   end
-  if method == "put" and kind == "string" and options ~= nil and has_only_ttl(options) then
+  if method == "put" and kind == "string" and has_only_ttl(options) then
     local ms = durations[options.ttl] or access.ttl_ms(method, nil, options.ttl)
     if (ms or HUGE) > tbl.longest_life_ms then retention.note_life(tbl, ms or HUGE) end
     return true, value, options, nil, ms
   end
-  if options ~= nil then return split_options(signature, tbl, method, value, options) end
-  if method == "add" then return split_options(signature, tbl, method, value, {}) end
-  if value and tbl.longest_life_ms < HUGE then retention.note_life(tbl, HUGE) end
-  return true, value
+  return split_options(signature, tbl, method, value, options == nil and {} or options)
 end
 
 return access

@@ -50,14 +50,18 @@ function atomic.incr_arguments(signature, step, options)
   if options == nil then return step end
   local argument = signature.shift + 3
   usage.check_options("incr", argument, options, signature.options.incr)
-  local ms = options.ttl ~= nil and access.ttl_ms("incr", argument, options.ttl) or nil
+  local ms = access.ttl_ms("incr", argument, options.ttl)
   if options.init then check_number(argument, "init", options.init) end
   return step, options.init, ms, options.sync
 end
 
--- Stricter than tonumber, which also accepts hexadecimal, and on LuaJIT "nan".
-local function parse(text)
-  return text:find "^%-?%d+%.?%d*[eE]?[-+]?%d*$" and tonumber(text) or nil
+-- Returns false for another value. It is stricter than tonumber, which also accepts hexadecimal,
+-- and on LuaJIT "nan".
+local function stored_number(format, bytes)
+  local text = bytes
+  if format then text = errors.catch(format.text, bytes) end
+  if not (text and text:find "^%-?%d+%.?%d*[eE]?[-+]?%d*$") then return false end
+  return tonumber(text) or false
 end
 
 -- Returns nil if this Lua would round or wrap an integer.
@@ -65,7 +69,10 @@ local function sum_of(a, b)
   if to_integer and math.abs(b) < EXACT then b = to_integer(b) or b end
   local sum = a + b
   local is_integer = number_type and number_type(sum) == "integer"
-  if is_integer then return (sum < a) == (b < 0) and sum or nil end
+  if is_integer then
+    local has_wrapped = (sum < a) ~= (b < 0)
+    return not has_wrapped and sum or nil
+  end
   if math.max(math.abs(a), math.abs(b), math.abs(sum)) >= EXACT then return nil end
   return to_integer and to_integer(sum) or sum
 end
@@ -88,12 +95,11 @@ function atomic.incr(modify, writer, tbl, key, step, init, ms, sync)
     usage.raise(("incr: the values of the format %s are not numbers"):format(format.name))
   end
   local function decide(text, deadline, now)
-    old = init
-    if text and format then text = errors.catch(format.text, text) or "" end
-    if text then old = parse(text) or false else deadline = ms and now + ms end
+    if text then old = stored_number(format, text) else old, deadline = init, ms and now + ms end
     sum = old and sum_of(old, step)
-    if format then return sum and format.encode(sum) or nil, deadline end
-    return sum and (core.key(sum) or sum) or nil, deadline
+    if not sum then return nil end
+    if format then return (format.encode(sum)), deadline end
+    return core.key(sum) or sum, deadline
   end
   local change = { method = "incr", decide = decide, options = sync and SYNC or nil }
   local offset, message, code = apply(modify, writer, tbl, key, change)
@@ -104,8 +110,8 @@ function atomic.incr(modify, writer, tbl, key, step, init, ms, sync)
     return nil, "the value of key " .. shown_key(key)
       .. " is not a number, or has a space or newline around it", "invalid_record"
   end
-  local problem = format and sum and " does not fit the format " .. format.name
-    or " is too large to be exact"
+  local problem = " is too large to be exact"
+  if format and sum then problem = " does not fit the format " .. format.name end
   return nil, "the sum for key " .. shown_key(key) .. problem, "too_large"
 end
 
@@ -115,7 +121,7 @@ end
 ---@param signature sediment.table.signature
 ---@param ttl any
 ---@param options any
----@return sediment.table.rules.change
+---@return sediment.table.change
 function atomic.expiry(signature, ttl, options)
   local ms = access.ttl_ms("expire", signature.shift + 2, ttl == nil and "" or ttl)
   local change = { method = "expire", keeps_headers = true }
@@ -131,7 +137,7 @@ end
 ---@param writer any
 ---@param tbl table
 ---@param key string
----@param change sediment.table.rules.change from `expiry`
+---@param change sediment.table.change from `expiry`
 ---@return true?, string?, string?
 function atomic.expire(modify, writer, tbl, key, change)
   local offset, message, code = apply(modify, writer, tbl, key, change)

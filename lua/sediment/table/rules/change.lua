@@ -19,12 +19,13 @@ local transient = require "sediment.base.transient"
 local changes = { TRIES = 10000 } -- Each failed try means that another writer has succeeded.
 
 local NONE = {}
+local AGAIN = "again" -- The table must be updated first.
 
 --- It gets the bytes of a live key or nil, its deadline and the time. It returns the new bytes,
 --- false to delete or nil to write nothing, and the new deadline. It may be called again.
 ---@alias sediment.table.decide fun(text: string?, deadline: integer?, now: integer): any, integer?
 
----@class sediment.table.rules.change
+---@class sediment.table.change
 ---@field method string
 ---@field decide? sediment.table.decide
 ---@field text? string|number what to write, without `decide`
@@ -37,7 +38,7 @@ local NONE = {}
 --- Returns as put, or false if it wrote nothing.
 ---@alias sediment.table.modify fun(writer: any, state: table, key: string, change: table): ...
 
----@param change sediment.table.rules.change
+---@param change sediment.table.change
 ---@return nil, string, string
 function changes.unsupported(change)
   local name = change.method
@@ -47,7 +48,7 @@ function changes.unsupported(change)
   return nil, name .. ": a Kafka cluster has no conditional append", "unsupported"
 end
 
----@param change sediment.table.rules.change
+---@param change sediment.table.change
 ---@param key string
 ---@return nil, string, string
 function changes.starved(change, key)
@@ -67,11 +68,12 @@ local function conflict(change, tbl, key, offset, p)
   if (offset or false) ~= expected then
     if change.method == "add" then return "exists" end
     return ("is %s, not %s"):format(describe(offset), describe(expected))
-  elseif not offset or offset == access.UNCOMMITTED then
-    return nil
-  elseif p ~= (partition or p) then
+  end
+  if not offset or offset == access.UNCOMMITTED then return nil end
+  if partition and p ~= partition then
     return ("is in partition %d, not %.0f"):format(p, partition)
-  elseif offsets.is_ambiguous(tbl, key, offset, p, partition ~= nil) then
+  end
+  if offsets.is_ambiguous(tbl, key, offset, p, partition ~= nil) then
     return "may have had this offset in another partition or a deleted topic; read its entry again"
   end
 end
@@ -101,37 +103,46 @@ local function renewed(own, headers, value)
   return renewal.set(headers, value)
 end
 
+-- The options of a put, add or delete. With keep_ttl, a key that is live keeps its deadline.
+local function options_of(change, tbl, is_live, deadline)
+  local options = change.options
+  if not change.keeps_ttl then return options end
+  if is_live then return deadlines.fix(options, deadline) end
+  retention.note_write(tbl, options or NONE, options and access.ttl_ms("put", nil, options.ttl))
+  return options
+end
+
+-- Returns as changes.resolve, or AGAIN.
 local function resolve(change, tbl, key, own, instant)
   local text, offset, p, deadline = read(change, tbl, key, own, instant)
-  if text == false then return "again" end
+  if text == false then return AGAIN end
   local problem = change.if_offset ~= nil and conflict(change, tbl, key, offset, p)
   if problem then return nil, "key " .. shown_key(key) .. " " .. problem, "conflict" end
-  local options = change.options
   if not change.decide then
-    if text and change.keeps_ttl then options = deadlines.fix(options, deadline) end
-    if not text and change.keeps_ttl then
-      retention.note_write(tbl, options or NONE, options and access.ttl_ms("put", nil, options.ttl))
-    end
-    return true, change.text, options, offset, p, deadline
+    return true, change.text, options_of(change, tbl, text, deadline), offset, p, deadline
   end
-  local is_renewal, headers = text and change.keeps_headers, nil
+
+  local is_renewal = text and change.keeps_headers
+  local headers, code
   if is_renewal then
-    local code
     text, headers, code = with_headers(tbl, key, own, text, offset, p)
-    if not text then return text == false and "again" or nil, headers, code end
+    if text == false then return AGAIN end
+    if not text then return nil, headers, code end
   end
-  local now = tbl.log.now(tbl.store)
+  local now, options = tbl.log.now(tbl.store), change.options
   local value, new_deadline = change.decide(text, deadline, now)
   if value == nil then return false end
-  if value then retention.note_life(tbl, (new_deadline or math.huge) - now) end
-  headers = is_renewal and value and renewed(own, headers, value)
-  if headers then options = check.copy_with(options or {}, "headers", headers) end
-  return true, value or nil, deadlines.fix(options, value and new_deadline), offset, p, deadline
+  if value == false then return true, nil, deadlines.fix(options, nil), offset, p, deadline end
+
+  retention.note_life(tbl, (new_deadline or math.huge) - now)
+  headers = is_renewal and renewed(own, headers, value)
+  if headers then options = check.copy_with(options or NONE, "headers", headers) end
+  return true, value, deadlines.fix(options, new_deadline), offset, p, deadline
 end
 
 --- Returns true, the bytes and options to append, and the offset, partition and deadline of the
 --- live entry that they depend on; false if there is nothing to write; or nil, message, code.
----@param change sediment.table.rules.change
+---@param change sediment.table.change
 ---@param tbl table
 ---@param key string
 ---@param own? sediment.table.own the writer's buffered write of the key
@@ -140,9 +151,7 @@ end
 function changes.resolve(change, tbl, key, own, instant)
   for _ = 1, changes.TRIES do
     local result, text, options, offset, p, deadline = resolve(change, tbl, key, own, instant)
-    if result ~= "again" then
-      return result --[[@as boolean?]], text, options, offset, p, deadline
-    end
+    if result ~= AGAIN then return result --[[@as boolean?]], text, options, offset, p, deadline end
     local updated, message, code = tbl.read_on(tbl)
     if not updated then return nil, message, code end
   end

@@ -22,7 +22,8 @@ deadlines.IGNORED = { now = -math.huge, deadline = -math.huge }
 ---@param instant? sediment.table.instant the default is the present
 ---@return number
 function deadlines.now(tbl, instant)
-  if tbl.time or not instant then return tbl.time or tbl.log.now(tbl.store) end
+  if tbl.time then return tbl.time end
+  if not instant then return tbl.log.now(tbl.store) end
   instant.now = instant.now or tbl.log.now(tbl.store)
   return instant.now --[[@as number]]
 end
@@ -49,10 +50,9 @@ local function header_list(headers)
   if count ~= #list and count ~= #names then return nil end
   table.sort(names, less)
   for _, name in ipairs(names) do
-    local given = headers[name]
-    for _, value in ipairs(type(given) == "table" and given[1] and given or { given }) do
-      list[#list + 1] = { name, value }
-    end
+    local values = headers[name]
+    if type(values) ~= "table" or not values[1] then values = { values } end
+    for _, value in ipairs(values) do list[#list + 1] = { name, value } end
   end
   return list
 end
@@ -75,7 +75,8 @@ function deadlines.only(options, now)
   local name, value = next(options) ---@type any, any
   if next(options, name) ~= nil then return nil end
   if name == "ttl" then return deadlines.of(options, now()) end
-  return getmetatable(value) == FIXED and not value[2] and value[1][2] or nil
+  if getmetatable(value) ~= FIXED or value[2] then return nil end
+  return value[1][2]
 end
 
 --- Returns options with which a record gets exactly this deadline, or none.

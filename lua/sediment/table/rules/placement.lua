@@ -13,45 +13,50 @@ local versions = require "sediment.table.rules.versions"
 
 local placement = {}
 
-local function rivals_of(tbl, key, text, timestamp, p)
+local function other_partitions(tbl, key, text, timestamp, p)
   local now = tbl.log.now(tbl.store)
   timestamp = check.whole(timestamp) and math.min(timestamp, now) or now
   local ours = { partition = p, offset = 0, timestamp = timestamp, value = text ~= nil }
-  local list, rivals = tbl.versions_of(tbl, key), {}
+  local list, others = tbl.versions_of(tbl, key), {}
   for _, version in ipairs(list) do
-    local is_rival = version.value
-    if text ~= nil then is_rival = versions.beats(version, ours) end
-    if is_rival and version.partition ~= p then rivals[#rivals + 1] = version.partition end
+    local would_show = version.value
+    if text ~= nil then would_show = versions.beats(version, ours) end
+    if would_show and version.partition ~= p then others[#others + 1] = version.partition end
   end
   local home = text ~= nil and tbl.forgotten_in(tbl, key, p, timestamp)
-  if home and not versions.find(list, home) then rivals[#rivals + 1] = home end
-  return rivals[1] and rivals
+  if home and not versions.find(list, home) then others[#others + 1] = home end
+  return others[1] and others
+end
+
+-- For a key of which the table knows at most one version. `holder` is false if it cannot tell.
+local function may_lose(tbl, key, text, options, holder, p)
+  if holder == false then return true end
+  if options and (options.partition or options.timestamp) then return true end
+  return text ~= nil and tbl.partitions > 1 and tbl.forgotten_in(tbl, key, p, -1)
 end
 
 --- Returns the key's own partition, and the others that must be written before it, if any.
 ---
 --- A plain put checks afterwards that its record has won. It leaves a key that the table lacks to
---- the topic, and gets only the rivals that the table knows.
+--- the topic, and gets only the other partitions that the table knows.
 ---@param tbl table
 ---@param key string
 ---@param text any nil for a deletion
 ---@param options? table
 ---@param must_win? boolean as soon as it is appended, as a conditional write or a transaction
 ---@return integer? partition
----@return integer[]? rivals
+---@return integer[]? others
 ---@return boolean is_held whether the table has a version of the key
 function placement.of(tbl, key, text, options, must_win)
   local holder, is_extended = tbl.locate(tbl, key)
-  local given = options and check.position(options.partition)
-  local timestamp = options and options.timestamp
-  local p = given or holder or nil
-  if must_win and not p then
-    p = partitioner.partition(tbl.log.partitioner(tbl.topic), key, tbl.partitions)
+  local is_held = holder and true or false
+  local p = options and check.position(options.partition) or holder
+  if not p and not must_win then return nil, nil, is_held end
+  p = p or partitioner.partition(tbl.log.partitioner(tbl.topic), key, tbl.partitions)
+  if is_extended or must_win and may_lose(tbl, key, text, options, holder, p) then
+    return p, other_partitions(tbl, key, text, options and options.timestamp, p), is_held
   end
-  local may_lose = is_extended or must_win and (given or timestamp or holder == false
-    or text ~= nil and tbl.partitions > 1 and tbl.forgotten_in(tbl, key, p, -1))
-  local rivals = p and may_lose and rivals_of(tbl, key, text, timestamp, p) or nil
-  return p, rivals, holder and true or false
+  return p, nil, is_held
 end
 
 return placement

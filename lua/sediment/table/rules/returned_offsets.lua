@@ -11,50 +11,50 @@ local GENERATION_KEYS = 4096
 -- topic, or a write has already been rejected for that.
 local AMBIGUOUS, RECREATED, REPORTED = -1, -2, -3
 
----@class sediment.table.rules.returned_offsets
----@field young table<string, table> offset, partition, and true if only a write returned them
+---@class sediment.table.returned_offsets
+---@field young table<string, table> `offset`, `partition`, and `is_written` if no read has them
 ---@field old table<string, table>
 ---@field size integer
 ---@field old_end number lower offsets may be from a deleted topic of the same name
 
----@return sediment.table.rules.returned_offsets
+---@return sediment.table.returned_offsets
 function offsets.new() return { young = {}, old = {}, size = 0, old_end = 0 } end
 
----@param self sediment.table.rules.returned_offsets
+---@param self sediment.table.returned_offsets
 ---@param key string
 ---@param offset integer
 ---@param p integer
 ---@param is_written? true
 function offsets.remember(self, key, offset, p, is_written)
   local known = self.young[key] or self.old[key]
-  if known and known[1] == offset and known[2] ~= p and known[2] ~= REPORTED then
-    p = math.min(known[2], AMBIGUOUS)
-  end
+  local is_reused = known and known.offset == offset and known.partition ~= p
+  if is_reused and known.partition ~= REPORTED then p = math.min(known.partition, AMBIGUOUS) end
   if known and self.young[key] then
-    known[1], known[2], known[3] = offset, p, is_written
+    known.offset, known.partition, known.is_written = offset, p, is_written
     return
   end
   if self.size == GENERATION_KEYS then self.young, self.old, self.size = {}, self.young, 0 end
-  self.young[key], self.size = { offset, p, is_written }, self.size + 1
+  self.young[key] = { offset = offset, partition = p, is_written = is_written }
+  self.size = self.size + 1
 end
 
 --- The same for a write's result, unless an earlier caller was given that offset.
----@param self sediment.table.rules.returned_offsets
+---@param self sediment.table.returned_offsets
 ---@param key string
 ---@param offset integer
 ---@param p integer
 function offsets.written(self, key, offset, p)
   local known = self.young[key] or self.old[key]
-  if not known or known[1] ~= offset then offsets.remember(self, key, offset, p, true) end
+  if not known or known.offset ~= offset then offsets.remember(self, key, offset, p, true) end
 end
 
 --- After the topic was recreated, none of them means a record of the new one.
----@param self sediment.table.rules.returned_offsets
+---@param self sediment.table.returned_offsets
 ---@param old_end? number if given, lower offsets that are not remembered are ambiguous too
 function offsets.invalidate(self, old_end)
   self.old_end = math.max(self.old_end, old_end or 0)
   for _, generation in ipairs { self.young, self.old } do
-    for _, known in pairs(generation) do known[2] = RECREATED end
+    for _, known in pairs(generation) do known.partition = RECREATED end
   end
 end
 
@@ -94,17 +94,17 @@ end
 ---@return boolean
 function offsets.is_ambiguous(tbl, key, offset, p, names_partition)
   local known = tbl.returned.young[key] or tbl.returned.old[key]
-  if not known or known[1] ~= offset then
+  if not known or known.offset ~= offset then
     if offset < tbl.returned.old_end then return true end
     return not names_partition and is_repeated(tbl, key, offset, p) ~= false
   end
-  if names_partition and known[2] ~= RECREATED then return false end
-  if known[2] ~= p then
-    known[2] = REPORTED
+  if names_partition and known.partition ~= RECREATED then return false end
+  if known.partition ~= p then
+    known.partition = REPORTED
     return true
   end
   -- A retry reads the entry first, so only that has to overrule the log.
-  return known[3] == true and is_repeated(tbl, key, offset, p) == true
+  return known.is_written == true and is_repeated(tbl, key, offset, p) == true
 end
 
 return offsets

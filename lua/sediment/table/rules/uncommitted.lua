@@ -7,9 +7,7 @@ local SortedKeys = require "sediment.table.shared.sorted_keys"
 local ordered = require "sediment.table.shared.ordered"
 local range = require "sediment.table.shared.range"
 
-local less = SortedKeys.less
-
----@class sediment.table.rules.uncommitted
+---@class sediment.table.uncommitted
 ---@field tbl table
 ---@field count integer of noted keys
 ---@field ranks table<string, integer> the order of their first notes
@@ -27,7 +25,7 @@ Uncommitted.__index = Uncommitted
 ---@field advance? fun(key: string?) all keys up to this one, or to the end, have been read
 
 ---@param tbl table
----@return sediment.table.rules.uncommitted
+---@return sediment.table.uncommitted
 function Uncommitted.new(tbl)
   local self = setmetatable({ tbl = tbl }, Uncommitted)
   self:clear()
@@ -61,19 +59,18 @@ local function sorted_keys(self)
   return sorted
 end
 
--- Without the skips, a loop that takes and deletes the first key would pass over all earlier ones.
+-- Without the skips, a loop that takes and deletes the first key would revisit all earlier ones.
 local function next_stored(self, walk)
-  local key, skips, passed = walk.stored(), self.skips[walk.reverse], nil
+  local key = walk.stored()
+  if not (key and self.is_absent[key]) then return key or false end
+  local skips, skipped = self.skips[walk.reverse], {}
   local last
-  while key and self.is_absent[key] do
-    passed, last = passed or {}, skips[key] or key
-    passed[#passed + 1] = key
-    if last ~= key then
-      walk.stored = range.keys(self.tbl, last, walk.stop, walk.reverse, false)
-    end
+  repeat
+    last, skipped[#skipped + 1] = skips[key] or key, key
+    if last ~= key then walk.stored = range.keys(self.tbl, last, walk.stop, walk.reverse, false) end
     key = walk.stored()
-  end
-  for i = 1, passed and #passed or 0 do skips[assert(passed)[i]] = last end
+  until not (key and self.is_absent[key])
+  for _, first in ipairs(skipped) do skips[first] = last end
   return key or false
 end
 
@@ -82,14 +79,14 @@ local function next_key(self, walk, source)
   local reverse = walk.reverse
   source.refresh()
   if walk.ranks ~= self.ranks then
-    walk.ranks, walk.newest, walk.ahead = self.ranks, walk.ranks and 0 or self.count, nil
+    local was_cleared = walk.ranks ~= nil
+    walk.ranks, walk.newest, walk.ahead = self.ranks, was_cleared and 0 or self.count, nil
     walk.stored = range.keys(self.tbl, walk.start, walk.stop, reverse, walk.inclusive)
   end
   if walk.ahead == nil then walk.ahead = next_stored(self, walk) end
   if source.is_pinned then source.refresh() end
   local ahead, key = walk.ahead, sorted_keys(self):next(walk.start, reverse, walk.inclusive)
-  if key and walk.stop and less(key, walk.stop) == reverse then key = nil end
-  if key and (not ahead or key ~= ahead and less(key, ahead) ~= reverse) then
+  if range.comes_first(key, ahead, walk.stop, reverse) then
     return key, source.is_pinned or self.ranks[key] <= walk.newest
   end
   walk.ahead = nil

@@ -26,7 +26,8 @@ function direct.put(tbl, key, value, ttl_ms)
   local map = tbl.map
   if tbl.source ~= map or tbl.partitions ~= 1 or not tbl.writable then return false end
   if append_queue[1] then return false end
-  local rc = put and put(map, key, #key, value, #value, ttl_ms or 0, out) or USE_BINDING
+  if not put then return table_put(tbl.topic, key, value, ttl_ms, map) end
+  local rc = put(map, key, #key, value, #value, ttl_ms or 0, out)
   if rc == 1 then return out.offset, out.partition, out.partitions, out.status end
   if rc < 0 then return failure(rc) end
   if rc ~= USE_BINDING then return false end
@@ -42,8 +43,8 @@ end
 function direct.incr(tbl, key, step, init, ttl_ms)
   if tbl.source ~= tbl.map or not tbl.writable then return false end
   if tbl.decode or append_queue[1] then return false end
-  local rc = incr and incr(tbl.map, key, #key, step, init or NO_INIT, ttl_ms or 0, out)
-    or USE_BINDING
+  if not incr then return table_incr(tbl.topic, key, step, init, ttl_ms, tbl.map) end
+  local rc = incr(tbl.map, key, #key, step, init or NO_INIT, ttl_ms or 0, out)
   if rc == 1 then return out.offset, out.partition, out.partitions, out.status, out.sum end
   if rc < 0 then return failure(rc) end
   if rc ~= USE_BINDING then return false end

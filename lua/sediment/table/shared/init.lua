@@ -20,7 +20,7 @@ local peers = require "sediment.table.shared.peers"
 local retention = require "sediment.table.rules.retention"
 local background = require "sediment.table.update.background"
 local steps = require "sediment.table.shared.steps"
-local update_readonly = require "sediment.table.shared.overlay.follower"
+local update_overlay = require "sediment.table.shared.overlay.follower"
 local watcher = require "sediment.table.watcher"
 
 local Table, check_open = class.new()
@@ -41,7 +41,7 @@ end
 local function driver(self, finish)
   if self.writable and not steps.reopen(self) then return backend.closed() end
   if self.writable then return self.log.update_shared(self, finish) end
-  return update_readonly(self)
+  return update_overlay(self)
 end
 
 local function drive(self, finish)
@@ -51,24 +51,25 @@ end
 
 -- On a full disk, or while a suspended process holds the lock, a writer keeps the records that it
 -- cannot apply in memory, as a read-only user does.
+local function use_overlay(self, message, code)
+  if not backend.unless_closed(self, overflow.fits) then
+    if code == "disk_full" then return nil, message, code end
+    if not self.must_block and background.defer(self) then return nil, message, "busy" end
+  end
+  self.note, self.note_code = message, code
+  local done, why, its_code = backend.unless_closed(self, update_overlay)
+  if done then self.buffer = false end
+  return done, why, its_code
+end
+
 local function apply_log(self, finish)
   if self.log.waits_on_network and not self.scheduler:allows "wait" then
     return steps.postpone(self)
   end
   local done, message, code = backend.unless_closed(self, drive, finish)
   if not self.writable then return done, message, code end
-  if done and self.source ~= self.map then
-    read_from_file(self)
-  elseif code == "disk_full" or code == "locked" then
-    local fits = backend.unless_closed(self, overflow.fits)
-    if code == "locked" and not (fits or self.must_block) and background.defer(self) then
-      return nil, message, "busy"
-    elseif fits or code == "locked" then
-      self.note, self.note_code = message, code
-      done, message, code = backend.unless_closed(self, update_readonly)
-      if done then self.buffer = false end
-    end
-  end
+  if code == "disk_full" or code == "locked" then return use_overlay(self, message, code) end
+  if done and self.source ~= self.map then read_from_file(self) end
   return done, message, code
 end
 
@@ -77,13 +78,16 @@ local function catch_up(self, finish)
   return apply_log(self, finish)
 end
 
+local function can_use_saved_file(self)
+  local map = self.map
+  if not (self.offline and map) or self.source == map then return false end
+  return map:count() and (not self.ordered or map:is_ordered())
+end
+
 -- For a read that has found its source unusable. An offline table prefers an older state to the
 -- network.
 local function repair(self, finish)
-  local map = self.offline and self.source ~= self.map and self.map
-  if not (map and map:count() and (not self.ordered or map:is_ordered())) then
-    return steps.for_read(self, catch_up, finish)
-  end
+  if not can_use_saved_file(self) then return steps.for_read(self, catch_up, finish) end
   read_from_file(self)
   return true
 end
@@ -91,8 +95,8 @@ end
 -- Other processes may have changed the table even if this one cannot, so on_change runs regardless.
 local function refresh(self, finish)
   local done, message, code = catch_up(self, finish)
-  local can_report = self.feed and self.source and code ~= "busy" and code ~= "closed"
-  local calls = can_report and on_change.report(self) or 0
+  local calls, is_interrupted = 0, code == "busy" or code == "closed"
+  if self.feed and self.source and not is_interrupted then calls = on_change.report(self) end
   if not done then return nil, message, code end
   return calls
 end
@@ -303,24 +307,26 @@ local function switch_topic(self, topic)
   local options = { ordered = self.ordered, is_fresh = self.kv }
   local fresh, message, code = open(fields.new(self, topic), options)
   if not fresh then return nil, message, code end
-  local old = self.closed and fresh.map or self.map
-  if not self.closed then
-    self.topic, self.map, self.source, self.overlay = topic, fresh.map, fresh.source, fresh.overlay
-    self.buffer, self.ends, self.current_sum = self.source == self.map and self.buffer, {}, false
-    self.peers = fresh.peers
-  end
   fresh.closed = true
-  if old then old:close() end
+  local unused = fresh.map
+  if not self.closed then
+    unused = self.map
+    self.topic, self.map, self.peers = topic, fresh.map, fresh.peers
+    self.source, self.overlay = fresh.source, fresh.overlay
+    self.buffer, self.ends, self.current_sum = self.source == self.map and self.buffer, {}, false
+  end
+  if unused then unused:close() end
   return true
 end
 
 local function apply_own(self, key, value, offset, p, partitions, status, timestamp, deadline)
   self.partitions = partitions
   if self.source ~= self.map then
-    local version = timestamp and status < 0 and {
+    if not timestamp or status >= 0 then return false end
+    local version = {
       partition = p, offset = offset, timestamp = timestamp, value = value, deadline = deadline,
     }
-    if not (version and overflow.add(self, key, version)) then return false end
+    if not overflow.add(self, key, version) then return false end
   elseif status ~= steps.DONE and status ~= steps.REWRITING then
     return false
   end
@@ -356,6 +362,30 @@ local function start_saved(self)
   return 0
 end
 
+-- See fields.lua.
+local function add_fields(self, map, options)
+  self.map, self.writable = map, map and map:is_writable()
+  self.source, self.buffer, self.direct = false, false, self.log.direct
+  self.ordered, self.follow = options.ordered or false, options.follow or false
+  self.offline, self.until_ms = options.offline_state or false, options.until_ms or false
+  self.deferred, self.is_lagging, self.must_block = false, false, false
+  self.overlay, self.rejected_build, self.unreported = false, false, 0
+  self.verified, self.kept, self.keep_lease = {}, false, false
+  self.is_sampled, self.build_id = false, false
+  self.peers, self.cached_decode, self.evict, self.feed = false, false, false, false
+  if options.is_fresh and map then self.peers = peers.join(map, options.offline_state) end
+  if self.decode then self.cached_decode, self.evict = cache(self.decode, options.cache_bytes) end
+  if options.on_change then self.feed = on_change.new(self, options.on_change) end
+end
+
+-- Takes the results of the first update, and returns whether the table can be used.
+local function finish_opening(self, changes, code)
+  if code == "busy" then return background.defer(self) end
+  if not changes and code ~= "resync" then return false end -- After that, on_change has every key.
+  if self.ordered and self.writable and not self.map:is_ordered() then catch_up(self, true) end
+  return true
+end
+
 --- Adds its fields to those that all tables have, and reads the topic.
 ---@param self table becomes a sediment.table.shared_fields
 ---@param options table
@@ -366,33 +396,15 @@ function open(self, options)
   local map, message, code = options.map, nil, nil
   if map == nil then map, message, code = self.log.map_open(self.topic) end
   if map == nil then return nil, message, code end
-  self.map, self.writable = map, map and map:is_writable()
-  self.peers = options.is_fresh and map and peers.join(map, options.offline_state) or false
-  self.ordered = options.ordered or false
-  if self.ordered and self.writable then map:require_order() end
-  self.offline, self.until_ms = options.offline_state or false, options.until_ms or false
-  self.deferred, self.is_lagging, self.must_block = false, false, false -- steps.lua
-  self.cached_decode, self.evict = false, false
-  if self.decode then self.cached_decode, self.evict = cache(self.decode, options.cache_bytes) end
-  self.source, self.buffer, self.direct = false, false, self.log.direct
-  self.overlay, self.rejected_build, self.unreported = false, false, 0 -- readonly.lua
-  self.verified, self.kept, self.keep_lease = {}, false, false
-  self.is_sampled, self.build_id = false, false
-  self.follow = options.follow or false
-  self.feed = options.on_change and on_change.new(self, options.on_change) or false
+  add_fields(self, map, options)
   setmetatable(self, Table)
-  local ok, changes
-  ok, changes, message, code = pcall(options.is_saved and start_saved or self.update, self)
+  if self.ordered and self.writable then map:require_order() end
+  local ok, result
+  ok, result, message, code = pcall(options.is_saved and start_saved or self.update, self)
   self.until_ms = false
-  if not ok then
-    self:close()
-    error(changes, 0)
-  end
-  if code == "resync" then changes = 0 end -- The callback has had every live key since.
-  local is_converting = changes and self.ordered and self.writable and not map:is_ordered()
-  if is_converting then catch_up(self, true) end
-  if changes or (code == "busy" and background.defer(self)) then return self end
+  if ok and finish_opening(self, result, code) then return self end
   self:close()
+  if not ok then error(result, 0) end
   return nil, message, code
 end
 

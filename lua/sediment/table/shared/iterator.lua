@@ -9,10 +9,13 @@ local range = require "sediment.table.shared.range"
 
 local REPAIRS = 10
 
+local function lacks_file(tbl) return tbl.source ~= tbl.map and not tbl.source.base end
+
 -- The keys that an overlay has in private memory, from that place in the order on.
 local function private_keys(tbl, from, prefix, skipped)
   local keys = {}
-  for key in pairs(tbl.source ~= tbl.map and tbl.source.records or {}) do
+  if tbl.source == tbl.map then return keys end
+  for key in pairs(tbl.source.records) do
     local is_ahead = from == 0 or tbl.map:order(key) >= from
     local is_wanted = not skipped[key] and key:sub(1, #prefix) == prefix
     if is_ahead and is_wanted then keys[#keys + 1] = key end
@@ -26,7 +29,7 @@ end
 local function next_keys(tbl, from, prefix, skipped, keys)
   for _ = 1, REPAIRS do
     local source = tbl.source
-    if source and source ~= tbl.map and not source.base then
+    if source and lacks_file(tbl) then
       keys = private_keys(tbl, from, prefix, skipped)
       return keys, #keys, nil
     end
@@ -49,7 +52,7 @@ return function(tbl, prefix, get)
   local keys, visited = private_keys(tbl, 0, prefix, {}), {}
   local i, count, is_private = 0, #keys, true
   ---@type integer?
-  local from = (tbl.source == tbl.map or tbl.source.base) and 0 or nil
+  local from = not lacks_file(tbl) and 0 or nil
   return function()
     while not tbl.closed and (i < count or from) do
       i = i + 1

@@ -24,11 +24,20 @@ local OPTIONS = {
 local function end_of(prefix)
   local size = #prefix
   while size > 0 and prefix:byte(size) == 255 do size = size - 1 end
-  return size > 0 and prefix:sub(1, size - 1) .. string.char(prefix:byte(size) + 1) or nil
+  if size == 0 then return nil end
+  return prefix:sub(1, size - 1) .. string.char(prefix:byte(size) + 1)
 end
 
-local function lower(a, b) return a and b and less(b, a) and b or a or b end
-local function higher(a, b) return a and b and less(a, b) and b or a or b end
+-- Either bound may be absent.
+local function lower(a, b)
+  if not (a and b) then return a or b end
+  return less(b, a) and b or a
+end
+
+local function higher(a, b)
+  if not (a and b) then return a or b end
+  return less(a, b) and b or a
+end
 
 --- Returns where an iteration starts and stops, as shared/range.lua takes them.
 ---@param options sediment.range_options already checked

@@ -64,6 +64,18 @@ end
 
 local next_in_file = compiled.ffi and new_next_compiled(compiled.ffi) or next_plain
 
+--- Whether a walk that merges two lists takes `key` before the other list's next key.
+---@param key? string
+---@param other? string|false
+---@param stop string|false
+---@param reverse boolean
+---@return boolean
+function range.comes_first(key, other, stop, reverse)
+  if not key or key == other then return false end
+  if stop and less(key, stop) == reverse then return false end
+  return not other or less(key, other) ~= reverse
+end
+
 -- It returns no value.
 local function next_in_overlay(tbl, walk, wanted)
   local overlay, flags = tbl.source, walk.flags
@@ -74,8 +86,8 @@ local function next_in_overlay(tbl, walk, wanted)
     walk.ahead = key or false
   end
   local key, ahead = overlay.sorted:next(walk.start, reverse, has(flags, INCLUSIVE)), walk.ahead
-  if key and walk.stop and less(key, walk.stop) == reverse then key = nil end
-  if not ahead or (key and key ~= ahead and less(key, ahead) ~= reverse) then return key end
+  if range.comes_first(key, ahead, walk.stop, reverse) then return key end
+  if not ahead then return nil end
   walk.ahead = nil
   return ahead
 end
@@ -193,9 +205,11 @@ function range.nearest(tbl, start, reverse)
   if tbl.source and tbl.source == tbl.map then
     local key, value, offset, p = next_in_file(tbl, false, start, false, direction + INCLUSIVE, 1)
     if key == nil then return nil end
-    if key and value and tbl.decode then value = tbl.decode(value, key, p, offset) end
-    if key and value ~= nil then return key, value end
-    if key then return step(tbl, new_walk(tbl, key, false, direction, 1)) end
+    if key then
+      if value and tbl.decode then value = tbl.decode(value, key, p, offset) end
+      if value ~= nil then return key, value end
+      return step(tbl, new_walk(tbl, key, false, direction, 1))
+    end
   end
   return step(tbl, new_walk(tbl, start, false, direction + INCLUSIVE, 1))
 end
@@ -206,7 +220,8 @@ end
 function range.is_indexed(tbl)
   local source = tbl.source
   if not (tbl.ordered and source) then return false end
-  return (source ~= tbl.map and not source.base) or tbl.map:is_ordered()
+  local is_private = source ~= tbl.map and not source.base
+  return is_private or tbl.map:is_ordered()
 end
 
 return range

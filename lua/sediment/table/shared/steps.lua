@@ -1,4 +1,4 @@
--- How the steps of a shared table's work are run.
+-- Runs the update of a shared table in short steps, between which other requests get their turn.
 local backend = require "sediment.table.backend"
 local core = require "sediment.core"
 local background = require "sediment.table.update.background"
@@ -82,9 +82,7 @@ function steps.pause(tbl, status, count)
     return transient.fail("a suspended process has locked the table " .. tbl.name, "locked")
   end
   local resumes = steps.yield(tbl, status, count)
-  if tbl.closed or tbl.life.closed then
-    return nil, "the table was closed during the update", "closed"
-  end
+  if backend.is_closed(tbl) then return backend.closed() end
   if tbl.until_ms and core.monotonic_ms() > tbl.until_ms then
     return transient.fail("the table " .. tbl.name .. " is catching up in the background", "busy")
   end

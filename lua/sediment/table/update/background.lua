@@ -115,7 +115,8 @@ local function linger(tbl)
     tbl.updates_on_read = is_cheap and not continues
     if continues and core.monotonic_ms() >= due_ms then
       if not is_cheap then update_others_on_read() end
-      due_ms = math.max(run_once(tbl, false) or 0, is_cheap and 0 or CLUSTER_MS) + core.monotonic_ms()
+      local pause_ms = math.max(run_once(tbl, false) or 0, is_cheap and 0 or CLUSTER_MS)
+      due_ms = core.monotonic_ms() + pause_ms
     end
     return continues
   end

@@ -8,7 +8,7 @@ local transient = require "sediment.base.transient"
 
 local MIN_MS, MAX_MS = 4000, 300000 -- librdkafka allows no more.
 
----@class sediment.table.update.fetch_timeout
+---@class sediment.table.fetch_timeout
 ---@field timeout_ms integer the store's
 ---@field is_wanted fun(): boolean
 ---@field ms? integer nil while the store's own limits suffice
@@ -19,7 +19,7 @@ FetchTimeout.__index = FetchTimeout
 
 ---@param timeout_ms integer
 ---@param is_wanted fun(): boolean
----@return sediment.table.update.fetch_timeout
+---@return sediment.table.fetch_timeout
 function FetchTimeout.new(timeout_ms, is_wanted)
   return setmetatable({ timeout_ms = timeout_ms, is_wanted = is_wanted }, FetchTimeout)
 end
@@ -28,11 +28,12 @@ end
 function FetchTimeout:begin() self.thread, self.read_ms = coroutine.running(), nil end
 
 --- Call before opening a reader. Returns itself if that reader gets more time than usual.
----@return sediment.table.update.fetch_timeout?
+---@return sediment.table.fetch_timeout?
 function FetchTimeout:claim()
   if not self.thread or self.thread ~= coroutine.running() then return nil end
   self.read_ms = self.read_ms or core.monotonic_ms()
-  return self.ms and self.is_wanted() and self or nil
+  if self.ms and self.is_wanted() then return self end
+  return nil
 end
 
 --- Whether the background is in a round that may outlast the store's timeout.

@@ -9,7 +9,6 @@ local codec = {}
 
 local loaded = package.loaded -- A host may hide `package` later.
 
-
 -- Given a second argument, tonumber takes it as the base, and cjson rejects it.
 local function takes_one_argument(decode)
   if decode == tonumber then return true end
@@ -22,10 +21,17 @@ end
 
 -- Programs compare what they raise with error(message, 0), so that stays as it is.
 local function classify(failure)
+  if type(failure) ~= "string" then return { failure = failure, exact = true } end
   local raiser = debug.getinfo(2, "f")
-  local exact = type(failure) ~= "string"
-    or (raiser and raiser.func == error and not failure:find ":%d+: ")
-  return { failure = failure, exact = exact }
+  local is_from_error = raiser ~= nil and raiser.func == error
+  return { failure = failure, exact = is_from_error and not failure:find ":%d+: " }
+end
+
+-- Without a Lua caller, error(message, 2) would have no position and look like level 0.
+local function caller_of(decode, decode_key)
+  if takes_one_argument(decode) then return function(value) return (decode(value)) end end
+  if decode_key then return function(value, key) return (decode(value, decode_key(key))) end end
+  return function(value, key) return (decode(value, key)) end
 end
 
 local WHERE = "%s (while decoding topic '%s', partition %d, offset %.0f, key %s)"
@@ -35,10 +41,7 @@ local WHERE = "%s (while decoding topic '%s', partition %d, offset %.0f, key %s)
 ---@param decode_key? function
 ---@return fun(value: string, key: string, partition: integer, offset: integer): any
 local function decoder(topic, decode, decode_key)
-  -- Without a Lua caller, error(message, 2) would have no position and look like level 0.
-  local call = takes_one_argument(decode) and function(value) return (decode(value)) end
-    or decode_key and function(value, key) return (decode(value, decode_key(key))) end
-    or function(value, key) return (decode(value, key)) end
+  local call = caller_of(decode, decode_key)
   return function(value, key, partition, offset)
     local ok, result = xpcall(call, classify, value, key)
     if ok then return result end
@@ -74,7 +77,7 @@ function codec.encode(format, value)
   return bytes or error(problem, 0)
 end
 
----@class sediment.table.values.codec
+---@class sediment.table.codec
 ---@field decode function|false
 ---@field encode function|false
 
@@ -82,7 +85,7 @@ end
 ---@param options table
 ---@param format? sediment.format
 ---@param warn? fun(problem: string)
----@return sediment.table.values.codec? codec
+---@return sediment.table.codec? codec
 ---@return string? message
 ---@return string? code
 function codec.new(topic, options, format, warn)

@@ -3,28 +3,37 @@
 -- spellings of a key as one.
 local Spellings = require "sediment.format.spellings"
 local errors = require "sediment.base.errors"
+local failures = require "sediment.table.update.failures"
 local field_order = require "sediment.format.field_order"
 local format = require "sediment.format"
 local record_size = require "sediment.topic.record_size"
 
 local WHERE = "%s (in topic '%s', partition %d, offset %.0f)"
 
+local must = failures.must
+
+local function has_keyless_events(formats)
+  return formats.values ~= nil and formats.values.has_keyless_events
+end
+
+local function canonical_key(formats, key)
+  formats.check_order = formats.check_order or field_order.checker()
+  return formats.check_order(Spellings.add(formats.spellings, formats.keys, key))
+end
+
 -- Returns the key, or nil, message, code.
 local function prepare(formats, p, offset, key, value)
-  local keys, values = formats.keys, formats.values
-  local done, message, code = format.fetch(keys, key)
-  if done and (key or values and values.has_keyless_events) then
-    done, message, code = format.fetch(values, value)
-  end
+  local is_event = not key and value and has_keyless_events(formats)
+  local done, message, code = format.fetch(formats.keys, key)
+  if done and (key or is_event) then done, message, code = format.fetch(formats.values, value) end
   if not done then return nil, message, code end
-  if key and keys then
-    key, message, code = errors.catch(Spellings.add, formats.spellings, keys, key)
-    formats.check_order = formats.check_order or field_order.checker()
-    if key then key, message, code = errors.catch(formats.check_order, key) end
-  elseif not key and value and values and values.has_keyless_events then
-    message, code = select(2, errors.catch(values.text, value))
+  if is_event then -- It fails for one that a table cannot apply, such as a truncation.
+    message, code = select(2, errors.catch(formats.values.text, value))
+  elseif key and formats.keys then
+    key, message, code = errors.catch(canonical_key, formats, key)
   end
-  return key, code and WHERE:format(message, formats.name, p, offset), code
+  if code then return nil, WHERE:format(message, formats.name, p, offset), code end
+  return key
 end
 
 local function warn(formats, problem)
@@ -61,21 +70,21 @@ local function decoding(formats, p, reader, log, topic)
   }
 end
 
--- A reader of each key's last record would skip a truncation, which has no key.
-local function check_keyless(formats, p, reader, message, code)
-  if not reader then return nil, message, code end
+local function check_records(reader, formats, p)
   local pace = formats.scheduler:pacer()
-  repeat
+  while true do
     local offset, key, value, _, headers = reader:next()
-    if not offset then
-      message, code = key, value
-    elseif not key then
-      message, code = select(2, prepare(formats, p, offset, nil, value))
-    end
-    if offset and pace then pace(record_size(key, value, headers)) end
-  until not offset or code
-  reader:close()
-  return not code or nil, message, code
+    if not offset then return must(nil, key, value) end
+    if not key then must(prepare(formats, p, offset, nil, value)) end
+    if pace then pace(record_size(key, value, headers)) end
+  end
+end
+
+-- A reader of each key's last record would skip a truncation, which has no key.
+local function check_keyless(formats, log, topic, p, from, ...)
+  local reader = must(log.reader(topic, p, from, false, ...))
+  failures.with_reader(reader, check_records, formats, p)
+  return true
 end
 
 ---@param log sediment.table.log
@@ -86,13 +95,14 @@ return function(log, formats)
   formats.spellings, formats.partitions, formats.warned = Spellings.new(), {}, {}
   function described.reader(topic, p, from, latest, ...)
     local reader, message, code = log.reader(topic, p, from, latest, ...)
-    if reader and latest and formats.values and formats.values.has_keyless_events then
-      local done
-      done, message, code = check_keyless(formats, p, log.reader(topic, p, from, false, ...))
-      if not done then reader:close() end
-      reader = done and reader
-    end
     if not reader then return nil, message, code end
+    if latest and has_keyless_events(formats) then
+      local done, why, its_code = failures.catch(check_keyless, formats, log, topic, p, from, ...)
+      if not done then
+        reader:close()
+        return nil, why, its_code
+      end
+    end
     return decoding(formats, p, reader, log, topic)
   end
   return setmetatable(described, { __index = log })

@@ -26,9 +26,8 @@ function formats.problem(given)
     if given.shared and format.is_described(name) then return NOT_SHARED:format(option, name) end
   end
   local keys = named(given.key_format)
-  if keys and not format.is_described(keys) and (given.prefix or "") ~= "" then
-    return keyed.NO_PREFIX
-  end
+  local has_prefix = (given.prefix or "") ~= ""
+  if has_prefix and keys and not format.is_described(keys) then return keyed.NO_PREFIX end
   if named(given.format) == "json" and given.decode then
     return "format cannot be combined with decode: format chooses the decoder"
   end
@@ -38,20 +37,23 @@ end
 ---@param given table
 ---@return string
 function formats.tag(given)
-  local keys, values = named(given.key_format), named(given.format)
-  local tag = values == "json" and "json-text" or values and "value=" .. values
-  if given.decode then tag = tag and tag .. ",decoded" or "decoded" end
-  return (keys and "key=" .. keys .. "," or "") .. (tag or "plain")
+  local keys, values, words = named(given.key_format), named(given.format), {}
+  if values then words[1] = values == "json" and "json-text" or "value=" .. values end
+  if given.decode then words[#words + 1] = "decoded" end
+  if not words[1] then words[1] = "plain" end
+  if keys then table.insert(words, 1, "key=" .. keys) end
+  return table.concat(words, ",")
 end
 
 local function decode_keys(options, keys)
-  local decode, indexes = options.decode, options.index
-  options.on_change = options.on_change and keyed.callback(keys, options.on_change)
-  options.index = indexes and {}
-  for name, of in pairs(indexes or {}) do
-    options.index[name] = function(value, key) return of(value, keys.text(key)) end
+  if options.decode then options.decode_key = keys.text end
+  if options.on_change then options.on_change = keyed.callback(keys, options.on_change) end
+  if not options.index then return end
+  local indexes = {}
+  for name, of in pairs(options.index) do
+    indexes[name] = function(value, key) return of(value, keys.text(key)) end
   end
-  if decode then options.decode_key = keys.text end
+  options.index = indexes
 end
 
 --- Prepares the options of a table for its formats. Returns the log to read, the format of the
@@ -64,18 +66,16 @@ end
 ---@return sediment.table.log, sediment.format?, sediment.format?
 function formats.prepare(log, scheduler, store, name, options)
   local key_name, value_name = named(options.key_format), named(options.format)
-  local keys = key_name and format.new("key", key_name, store)
-  local values = value_name and value_name ~= "json" and format.new("value", value_name, store)
-    or nil
-  local described = keys and not keys.encode and keys or nil
-  if described or values and not values.encode then
-    log = described_log(log,
-      { name = name, scheduler = scheduler, keys = described, values = values })
-  end
-  if described then
+  local keys, values
+  if key_name then keys = format.new("key", key_name, store) end
+  if value_name and value_name ~= "json" then values = format.new("value", value_name, store) end
+  local described = { name = name, scheduler = scheduler, values = values }
+  if keys and not keys.encode then
+    described.keys = keys
     options.is_readonly = ("a table with key_format = \"%s\" cannot be written"):format(key_name)
-    return log, values
+    return described_log(log, described), values
   end
+  if values and not values.encode then log = described_log(log, described) end
   if keys then decode_keys(options, keys) end
   return log, values, keys
 end

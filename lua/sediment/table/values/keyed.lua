@@ -89,13 +89,18 @@ local function range(keys, plain, _, options)
   return keyed.range(keys, options, function(part) return plain:range(part) end)
 end
 
+-- The order of the bytes is right only among the nonnegative numbers.
+local function is_in_numeric_order(bytes, found)
+  if found == bytes then return true end
+  return found ~= nil and not (key_order.is_negative(found) or key_order.is_negative(bytes))
+end
+
 local function nearest(keys, plain, name, key)
   local bytes = keyed.encode(keys, key, name)
   local found, value = plain[name](plain, bytes)
-  -- The order of the bytes is right only among the nonnegative numbers.
-  local is_right = not keys.signed or found == bytes
-    or found and not key_order.is_negative(found) and not key_order.is_negative(bytes)
-  if is_right then return decoded(keys, found, value) end
+  if not keys.signed or is_in_numeric_order(bytes, found) then
+    return decoded(keys, found, value)
+  end
   return range(keys, plain, name, { after = key, reverse = name == "floor", limit = 1 })()
 end
 

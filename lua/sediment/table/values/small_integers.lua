@@ -1,11 +1,14 @@
--- Counters are the usual values of a job. LuaJIT compiles these conversions, but no call of C.
+-- Converts counters, which are the usual values of a job, in code that LuaJIT compiles.
 local small_integers = {}
 
 --- Returns the digits of a small positive integer, and nil for any other value.
 ---@param n any
 ---@return string?
 function small_integers.text(n)
-  return type(n) == "number" and n > 0 and n < 2 ^ 31 and n % 1 == 0 and ("%d"):format(n) or nil
+  if type(n) ~= "number" then return nil end
+  local is_small = n > 0 and n < 2 ^ 31 and n % 1 == 0
+  if not is_small then return nil end
+  return (("%d"):format(n))
 end
 
 --- The reverse.

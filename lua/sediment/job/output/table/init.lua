@@ -160,7 +160,7 @@ end
 ---@param self sediment.job.table
 ---@param state table
 ---@param key string
----@param change sediment.table.rules.change
+---@param change sediment.table.change
 ---@param instant? sediment.table.instant
 ---@return any, any, string?
 function tables.modify(self, state, key, change, instant)

@@ -16,7 +16,7 @@ local warnings = require "sediment.table.rules.warnings"
 ---@field target sediment.job.target
 ---@field touched string[] the target's list, which a commit replaces
 ---@field seen integer how many of those have been noted
----@field uncommitted sediment.table.rules.uncommitted
+---@field uncommitted sediment.table.uncommitted
 ---@field cursor any reports the changes of other writers, once a key has been noted
 ---@field gains table<string, integer> what each key adds to the table's count
 ---@field gain integer their sum

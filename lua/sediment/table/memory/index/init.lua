@@ -9,7 +9,7 @@ local table_index = {}
 
 local each, has = index_keys.each, index_keys.has
 
----@class sediment.table.memory.index
+---@class sediment.table.index
 ---@field name string
 ---@field warn fun(problem: string)
 ---@field groups table<any, table<string, true>>
@@ -21,7 +21,7 @@ function table_index.new(functions, warn)
     indexes[name] = {
       name = name, of = of, warn = warn,
       coming = nil,                       -- what it gave for the value that comes
-      places = {},                        -- key -> where it is; see index_keys.lua
+      places = {},                        -- key -> where it is; see keys.lua
       groups = {}, sizes = {},            -- where -> set of keys; how many
     }
   end

@@ -41,7 +41,7 @@ local function add(places, index, key, value, ids)
     places[("%d"):format(key)] = true
     return ids
   end
-  ids = ids or type(value) == "table" and find_ids(value, {}, {}) or NONE
+  if not ids then ids = type(value) == "table" and find_ids(value, {}, {}) or NONE end
   if ids[key] then
     places[ids[key]] = true
   elseif ids[key] == false or rounding.may_be_id(key) then
@@ -51,7 +51,7 @@ local function add(places, index, key, value, ids)
 end
 
 --- The place, or the set of places, of what an index function has returned for `value`.
----@param index sediment.table.memory.index
+---@param index sediment.table.index
 ---@param key any
 ---@param value any
 ---@return any
@@ -61,7 +61,8 @@ function index_keys.stored(index, key, value)
   if type(key) ~= "table" and not is_large(key) then return key end
   local places = setmetatable({}, Several)
   local ids = add(places, index, key, value)
-  for i, item in next, type(key) == "table" and key or NONE do -- An array may have holes.
+  if type(key) ~= "table" then return places end
+  for i, item in next, key do -- An array may have holes.
     local is_item = type(i) == "number" and item ~= nil and item == item
     if is_item then ids = add(places, index, item, value, ids) end
   end

@@ -4,14 +4,16 @@ local saved_versions = {}
 
 local HEAD = "versions "
 
+local UNBOUNDED = { all = math.huge, none = -math.huge }
+local INTEGER = rawget(math, "type") and "%d" or "%.0f"
+
 local function text_of(n)
-  if n == math.huge or n == -math.huge then return n > 0 and "all" or "none" end
-  return rawget(math, "type") and ("%d"):format(n) or ("%.0f"):format(n)
+  if n == math.huge then return "all" end
+  if n == -math.huge then return "none" end
+  return INTEGER:format(n)
 end
 
-local function number_of(text)
-  return tonumber(text) or (text == "all" and math.huge or -math.huge)
-end
+local function number_of(text) return tonumber(text) or UNBOUNDED[text] end
 
 ---@param tbl table
 ---@return string

@@ -1,14 +1,14 @@
 -- Lists the changes of a shared table, whichever process applied them, in constant memory.
 --
--- A cursor has reported everything up to one moment, its base. A round takes it to a later one, the
--- goal, in the first of three ways that is possible:
+-- A cursor has reported everything up to one snapshot, its base. A round takes it to a later one,
+-- the goal, in the first of three ways that is possible:
 --
 --   1. Within one file, it reads the heap, which lists the changes of the winning values.
---   2. Across files, or through an overlay, it reads the log between the two moments.
+--   2. Across files, or through an overlay, it reads the log between the two snapshots.
 --   3. If the log may have lost a deletion, it compares the base's file with the table.
 --
 -- The third works because each key that was last reported with a value is live in the base's file,
--- has changed there since the base, or is in `unfiled`.
+-- has changed there since the base, or is in `beside_file`.
 --
 -- A phase is a function that does a bounded step, and returns as Cursor:next does. Only `fetch`
 -- yields, and it changes nothing before its last yield.
@@ -20,28 +20,28 @@ local fetch = require "sediment.table.shared.changes.fetch"
 local reclaimed = require "sediment.table.shared.changes.reclaimed"
 
 ---@class sediment.table.cursor
----@field base sediment.table.moment
----@field goal any a moment during a round, otherwise false
+---@field base sediment.table.snapshot
+---@field goal any a snapshot during a round, otherwise false
 ---@field [string] any
 local Cursor = {}
 Cursor.__index = Cursor
 
 -- Beyond this many, the values of keys that are already deleted again are not reported.
-local UNFILED_MAX = 10000
+local BESIDE_FILE_MAX = 10000
 
 local NONE = {}
-local aim, begin
+local choose_goal, begin
 
 local function has_prefix(self, key) return key:sub(1, #self.prefix) == self.prefix end
 
 local function forget(self, key)
-  if self.unfiled[key] then self.unfiled[key], self.unfiled_count = nil, self.unfiled_count - 1 end
+  if self.beside_file[key] then self.beside_file[key], self.beside_file_count = nil, self.beside_file_count - 1 end
 end
 
 local function track(self, key, value, offset, p)
   forget(self, key)
   if value and not self.goal:covers(key, p, offset) then
-    self.unfiled[key], self.unfiled_count = { p, offset }, self.unfiled_count + 1
+    self.beside_file[key], self.beside_file_count = { p, offset }, self.beside_file_count + 1
   end
 end
 
@@ -62,7 +62,7 @@ local function is_superseded(self, key, value, offset, p)
   if not (value and self.follows_comparison) then return false end
   local current, its_offset, holder = self.goal:entry(key)
   local is_stale = current ~= false and (its_offset ~= offset or holder ~= p)
-  self.has_strayed = self.has_strayed or is_stale
+  self.may_differ_from_base = self.may_differ_from_base or is_stale
   return is_stale
 end
 
@@ -80,7 +80,8 @@ local function keys_of(self, set)
 end
 
 local function private_keys(self)
-  return keys_of(self, self.goal.overlay and self.goal.overlay.records or NONE)
+  if not self.goal.overlay then return {} end
+  return keys_of(self, self.goal.overlay.records)
 end
 
 local function close_older(self)
@@ -88,20 +89,20 @@ local function close_older(self)
 end
 
 ---@param self sediment.table.cursor
-local function arrive(self, by_heap)
+local function reach_goal(self, by_heap)
   local base, goal = self.base, self.goal
   local has_file_changed = goal.heap_end ~= base.heap_end or goal.build ~= base.build
-  self.deadlines:arrive(goal, has_file_changed)
+  self.deadlines:reach_goal(goal, has_file_changed)
   if has_file_changed then
-    for key, version in pairs(self.unfiled) do
+    for key, version in pairs(self.beside_file) do
       if goal:covers(key, version[1], version[2]) then forget(self, key) end
     end
-    if self.unfiled_count == 0 and base.overlay then self.unfiled = {} end
+    if self.beside_file_count == 0 and base.overlay then self.beside_file = {} end
   end
   base:close()
   close_older(self)
   self.base, self.goal, self.batch, self.keys, self.listed = goal, false, NONE, NONE, NONE
-  self.is_exact, self.has_strayed = not (goal.overlay or goal.is_abridged), false
+  self.is_exact, self.may_differ_from_base = not (goal.overlay or goal.is_abridged), false
   self.is_ahead = goal.is_skewed and not by_heap
   self.follows_comparison, self.has_compared = self.has_compared, false
   return enter(self, false)
@@ -109,8 +110,8 @@ end
 
 -- The goal's file may be all that has some of the reported keys.
 local function change_goal(self)
-  self.older[#self.older + 1], self.goal, self.has_strayed = self.goal, false, true
-  return enter(self, aim)
+  self.older[#self.older + 1], self.goal, self.may_differ_from_base = self.goal, false, true
+  return enter(self, choose_goal)
 end
 
 ---@param self sediment.table.cursor
@@ -118,9 +119,9 @@ local function resync(self)
   self.base:close()
   self.goal:close()
   close_older(self)
-  self.base, self.goal, self.unfiled, self.unfiled_count = Snapshot.empty(), false, {}, 0
-  self.is_exact, self.has_strayed, self.deadlines = false, false, Deadlines.new(self.tbl)
-  enter(self, aim)
+  self.base, self.goal, self.beside_file, self.beside_file_count = Snapshot.empty(), false, {}, 0
+  self.is_exact, self.may_differ_from_base, self.deadlines = false, false, Deadlines.new(self.tbl)
+  enter(self, choose_goal)
   return "resync"
 end
 
@@ -135,8 +136,8 @@ end
 -- Comparing ---------------------------------------------------------------------------------------
 
 local function was_reported(self, key, value, offset, p)
-  local base, version = self.base, self.unfiled[key]
-  if self.has_strayed or not is_same_topic(self, base) then return false end
+  local base, version = self.base, self.beside_file[key]
+  if self.may_differ_from_base or not is_same_topic(self, base) then return false end
   if version then return version[1] == p and version[2] == offset and not version.is_unreported end
   if not base.pin or (base.overlay and self.goal.partitions > 1) then return false end
   local old, its_offset, its_partition, is_old = base.pin:find(key)
@@ -164,9 +165,9 @@ local function compare_absence(self, key)
     note_change(self, key)
     return report(self, key)
   end
-  if value and not self.unfiled[key] then -- Its value may be left to the next round.
+  if value and not self.beside_file[key] then -- Its value may be left to the next round.
     track(self, key, value, offset, p)
-    if self.unfiled[key] then self.unfiled[key].is_unreported = true end
+    if self.beside_file[key] then self.beside_file[key].is_unreported = true end
   end
   return value ~= false
 end
@@ -176,17 +177,17 @@ local function advance(self, at, ...)
   return ...
 end
 
-local function listed_values(self)
+local function values_beside_file(self)
   local key = self.keys[self.at + 1]
-  if not key then return arrive(self) end
+  if not key then return reach_goal(self) end
   return advance(self, self.at + 1, compare_value(self, key))
 end
 
-local function filed_values(self)
+local function values_in_file(self)
   local at, key
   if self.goal.pin then at, key = self.goal.pin:next(self.at, self.prefix, true) end
   if at == false then return false end
-  if not at then return enter(self, listed_values) end
+  if not at then return enter(self, values_beside_file) end
   if not key or self.listed[key] then return advance(self, at, true) end
   return advance(self, at, compare_value(self, key))
 end
@@ -194,13 +195,13 @@ end
 local function list_values(self)
   self.keys, self.listed = private_keys(self), {}
   for _, key in ipairs(self.keys) do self.listed[key] = true end
-  return enter(self, filed_values)
+  return enter(self, values_in_file)
 end
 
-local function unfiled_deletions(self)
+local function deletions_beside_file(self)
   local key = self.keys[self.at + 1]
   if not key then return list_values(self) end
-  if not self.unfiled[key] then return advance(self, self.at + 1, true) end
+  if not self.beside_file[key] then return advance(self, self.at + 1, true) end
   return advance(self, self.at + 1, compare_absence(self, key))
 end
 
@@ -215,7 +216,7 @@ local function is_unchanged(self, base)
   return is_continuous and not has_records and is_same_topic(self, base)
 end
 
-local function filed_deletions(self)
+local function deletions_in_file(self)
   local base = self.older[self.scanned] or self.base
   local at, key, value, offset, p, is_old, is_extended
   if base.pin then
@@ -224,9 +225,9 @@ local function filed_deletions(self)
   if at == false and not is_unchanged(self, base) then return resync(self) end
   if not at then
     self.scanned = self.scanned + 1
-    if self.older[self.scanned] then return enter(self, filed_deletions) end
-    self.keys = keys_of(self, self.unfiled)
-    return enter(self, unfiled_deletions)
+    if self.older[self.scanned] then return enter(self, deletions_in_file) end
+    self.keys = keys_of(self, self.beside_file)
+    return enter(self, deletions_beside_file)
   end
   if key and may_be_reported(base, value, offset, p, is_old, is_extended) then
     return advance(self, at, compare_absence(self, key))
@@ -236,7 +237,7 @@ end
 
 local function compare(self)
   self.scanned, self.batch = 0, NONE
-  return enter(self, filed_deletions)
+  return enter(self, deletions_in_file)
 end
 
 -- Reading the log ---------------------------------------------------------------------------------
@@ -264,12 +265,12 @@ end
 
 local function report_record(self, key, value, offset, p, ...)
   if self.goal.partitions > 1 then
-    self.has_strayed = true
+    self.may_differ_from_base = true
     if self.goal:is_spread(key, p) then return report_winner(self, key, value, offset, p, ...) end
   end
   note_change(self, key, value, offset, p, ...)
   if is_superseded(self, key, value, offset, p) then return true end
-  local is_full = value and self.unfiled_count >= UNFILED_MAX and not self.unfiled[key]
+  local is_full = value and self.beside_file_count >= BESIDE_FILE_MAX and not self.beside_file[key]
   if is_full and self.goal:has_applied(p, offset) and not self.goal:covers(key, p, offset) then
     return true
   end
@@ -286,7 +287,8 @@ local function read_log(self)
   local from, to = batch.position or self.base:partition(p), self.goal:partition(p)
   if batch.position and from >= to then
     self.partition, self.batch = p + 1, NONE
-    return p + 1 < self.goal.partitions and enter(self, read_log) or arrive(self)
+    if self.partition < self.goal.partitions then return enter(self, read_log) end
+    return reach_goal(self)
   end
   local goal = self.goal
   local fetched = backend.unless_closed(self.tbl, fetch, self.base, p, from, to, self.prefix)
@@ -303,11 +305,11 @@ local function find_reclaimed(self)
   return enter(self, at and find_reclaimed or read_log, at)
 end
 
-function aim(self)
+function choose_goal(self)
   self.goal = Snapshot.of(self.tbl)
   if not self.goal then return false end
   local is_continuous = is_same_topic(self, self.base) and self.base:leads_to(self.goal)
-  local loses_file = self.base.pin and not self.goal.pin -- Its keys must move to `unfiled`.
+  local loses_file = self.base.pin and not self.goal.pin -- Its keys must move to `beside_file`.
   if not is_continuous or loses_file or self.older[1] or self.base.is_skewed then
     return compare(self)
   end
@@ -343,22 +345,23 @@ local function read_heap(self)
     return true, key, value, offset, p
   end
   if at == nil then
-    arrive(self, true)
-    return is_in_view(self) or enter(self, self.base.is_skewed and begin or aim)
+    reach_goal(self, true)
+    if is_in_view(self) then return true end
+    return enter(self, self.base.is_skewed and begin or choose_goal)
   end
   self.goal:close()
-  self.goal, self.is_exact, self.has_strayed = false, false, true
-  return enter(self, aim)
+  self.goal, self.is_exact, self.may_differ_from_base = false, false, true
+  return enter(self, choose_goal)
 end
 
 function begin(self)
-  if not self.is_exact then return enter(self, aim) end
+  if not self.is_exact then return enter(self, choose_goal) end
   local is_current, is_same = is_in_view(self)
   if is_current and is_same then return nil end
   self.goal = self.base:again()
   if self.goal then return enter(self, read_heap, self.base.heap_end) end
   self.is_exact = false
-  return enter(self, aim)
+  return enter(self, choose_goal)
 end
 
 --- Does one step. Returns true, with key, value, offset and partition if it has found a change; nil
@@ -388,7 +391,7 @@ function Cursor:close()
   self.base:close()
   close_older(self)
   self.base, self.goal, self.phase = Snapshot.empty(), false, false
-  self.batch, self.unfiled, self.held, self.deadlines = NONE, {}, false, Deadlines.new(self.tbl)
+  self.batch, self.beside_file, self.held, self.deadlines = NONE, {}, false, Deadlines.new(self.tbl)
 end
 
 --- Without `from_now`, the first round reports every live key.
@@ -400,13 +403,13 @@ function Cursor.new(tbl, prefix, from_now)
   local self = setmetatable({
     tbl = tbl, prefix = prefix, phase = begin, at = 0, batch = NONE, keys = NONE,
     base = Snapshot.empty(), goal = from_now and Snapshot.of(tbl), older = {},
-    unfiled = {}, unfiled_count = 0, -- key -> the partition and offset of its reported value
+    beside_file = {}, beside_file_count = 0, -- key -> the partition and offset of its reported value
     deadlines = Deadlines.new(tbl), expired = false,
     held = false, -- the change that follows a reported expiry
     is_exact = false, -- the reported keys are those of the base's file
     has_compared = false, follows_comparison = false, -- see is_superseded
     is_ahead = false, -- it has reported up to the positions of a skewed base
-    has_strayed = false, -- a key may have been reported with another record than the base's
+    may_differ_from_base = false, -- a key may have been reported with another record than the base's
   }, Cursor)
   if not self.goal then return self end
   for _, key in ipairs(private_keys(self)) do
@@ -414,7 +417,7 @@ function Cursor.new(tbl, prefix, from_now)
     track(self, key, value, offset, p)
     self.deadlines:replace(self, key, deadline, offset, p)
   end
-  arrive(self)
+  reach_goal(self)
   self.phase = begin
   return self
 end

@@ -4,10 +4,10 @@
 -- expiry, until the cursor's round ends, and records of an overlay, until the file has them.
 local expiry = require "sediment.table.rules.expiry"
 
----@class sediment.table.rules.deadlines
+---@class sediment.table.reported_deadlines
 ---@field tbl table
 ---@field known table<string, integer|false> overrides the file
----@field unfiled table<string, table> the same across rounds, with the overlay's positions
+---@field beside_file table<string, table> the same across rounds, with the overlay's positions
 ---@field carried table<string, integer|false> `known` of the next round
 ---@field cache table<string, integer|false> of the base's file
 ---@field cached integer
@@ -18,13 +18,13 @@ Deadlines.__index = Deadlines
 local CACHED_MAX = 4096
 
 ---@param tbl table
----@return sediment.table.rules.deadlines
+---@return sediment.table.reported_deadlines
 function Deadlines.new(tbl)
-  local self = { tbl = tbl, known = {}, unfiled = {}, carried = {}, cache = {}, cached = 0 }
+  local self = { tbl = tbl, known = {}, beside_file = {}, carried = {}, cache = {}, cached = 0 }
   return setmetatable(self, Deadlines)
 end
 
-local function filed(self, base, key)
+local function deadline_in_file(self, base, key)
   if not base.pin then return false end
   if self.cache[key] == nil then
     if self.cached == CACHED_MAX then self.cache, self.cached = {}, 0 end
@@ -35,7 +35,7 @@ end
 
 local function last_of(self, key, in_file)
   if self.known[key] ~= nil then return self.known[key] end
-  if self.unfiled[key] then return self.unfiled[key].deadline end
+  if self.beside_file[key] then return self.beside_file[key].deadline end
   return in_file
 end
 
@@ -49,7 +49,7 @@ end
 local function take(self, key, in_file)
   local last = last_of(self, key, in_file)
   if self.known[key] ~= nil then self.known[key] = nil end
-  if self.unfiled[key] then self.unfiled[key] = nil end
+  if self.beside_file[key] then self.beside_file[key] = nil end
   return last
 end
 
@@ -65,6 +65,12 @@ function Deadlines:replace_linked(key, deadline, linked, is_in_span)
   return last
 end
 
+-- Whether the overlay may show another deadline for the key than the file does.
+local function may_differ(goal, key, deadline, was_beside_file)
+  if deadline then return true end
+  return goal.pin and (was_beside_file or select(5, goal.pin:entry(key)))
+end
+
 --- The same for any other change. Without an offset, the file may lack it.
 ---@param cursor sediment.table.cursor
 ---@param key string
@@ -73,51 +79,51 @@ end
 ---@param p? integer
 ---@return integer|false|nil
 function Deadlines:replace(cursor, key, deadline, offset, p)
-  local goal, in_file, was_unfiled = cursor.goal, filed(self, cursor.base, key), self.unfiled[key]
+  local goal, was_beside_file = cursor.goal, self.beside_file[key]
+  local in_file = deadline_in_file(self, cursor.base, key)
   local last = take(self, key, in_file)
-  local is_filed = not goal.overlay or offset and goal:has_applied(p, offset)
-  local may_differ = not is_filed
-    and (deadline or goal.pin and (was_unfiled or select(5, goal.pin:entry(key))))
-  if may_differ then
-    self.unfiled[key] = { deadline = deadline or false, places = goal.own }
+  local is_in_file = not goal.overlay or offset and goal:has_applied(p, offset)
+  if not is_in_file and may_differ(goal, key, deadline, was_beside_file) then
+    self.beside_file[key] = { deadline = deadline or false, partitions = goal.own }
   else
     remember(self, key, in_file, deadline)
   end
   return last
 end
 
----@param base sediment.table.moment
+---@param base sediment.table.snapshot
 ---@param key string
 ---@return integer|false|nil
-function Deadlines:last(base, key) return last_of(self, key, filed(self, base, key)) end
+function Deadlines:last(base, key) return last_of(self, key, deadline_in_file(self, base, key)) end
 
 --- Keeps the deadline of a key whose change is left to the next round.
----@param base sediment.table.moment
+---@param base sediment.table.snapshot
 ---@param key string
 function Deadlines:carry(base, key)
   local last = self:last(base, key)
   if expiry.has_passed(self.tbl, last) then self.carried[key] = last end
 end
 
-local function has_reached(goal, places)
-  for p, place in pairs(places) do
-    if place[1] > 0 and not goal:has_applied(p, place[1] - 1) then return false end
+local function has_reached(goal, partitions)
+  for p, own in pairs(partitions) do
+    if own.position > 0 and not goal:has_applied(p, own.position - 1) then return false end
   end
   return true
 end
 
 --- Call when `goal` becomes the cursor's base.
----@param goal sediment.table.moment
+---@param goal sediment.table.snapshot
 ---@param has_file_changed boolean
-function Deadlines:arrive(goal, has_file_changed)
+function Deadlines:reach_goal(goal, has_file_changed)
   if next(self.known) or next(self.carried) then self.known, self.carried = self.carried, {} end
   if self.cached > 0 then self.cache, self.cached = {}, 0 end
-  if not next(self.unfiled) or goal.overlay and not has_file_changed then return end
+  if not next(self.beside_file) then return end
+  if goal.overlay and not has_file_changed then return end
   local kept = {}
-  for key, entry in pairs(self.unfiled) do
-    if goal.overlay and not has_reached(goal, entry.places) then kept[key] = entry end
+  for key, entry in pairs(self.beside_file) do
+    if goal.overlay and not has_reached(goal, entry.partitions) then kept[key] = entry end
   end
-  self.unfiled = kept
+  self.beside_file = kept
 end
 
 return Deadlines

@@ -31,8 +31,8 @@ function reclaimed.search(cursor)
     if value and is_at_risk(cursor, deadline, p, offset) then return nil, true end
     if at then return at end
   end
-  for key, version in pairs(cursor.unfiled) do
-    local own = cursor.deadlines.unfiled[key]
+  for key, version in pairs(cursor.beside_file) do
+    local own = cursor.deadlines.beside_file[key]
     if own and is_at_risk(cursor, own.deadline, version[1], version[2]) then return nil, true end
   end
   return nil, false

@@ -1,7 +1,7 @@
--- A shared table as of one moment: its file, pinned (csrc/lua/table/pin.c), and how far it had read
--- each partition.
+-- A snapshot of a shared table for a change feed: its file, pinned (csrc/lua/table/pin.c), and how
+-- far it had read each partition.
 
----@class sediment.table.moment
+---@class sediment.table.snapshot
 ---@field pin any false if the table had no file
 ---@field heap_end integer
 ---@field partitions integer
@@ -16,6 +16,7 @@ local Snapshot = {}
 Snapshot.__index = Snapshot
 
 local NONE = {}
+local UNREAD = { position = 0, checked = 0, start = 0, purge_floor = -1 }
 
 local function new(topic, overlay, pin, heap_end, partitions, build, is_expiring, is_skewed,
   is_abridged)
@@ -27,7 +28,10 @@ local function new(topic, overlay, pin, heap_end, partitions, build, is_expiring
   if not overlay then return self end
   self.own = {}
   for p, own in pairs(overlay.partitions) do
-    self.own[p] = { own.position, own.checked, own.start, own.purge_floor, own.read_at }
+    self.own[p] = {
+      position = own.position, checked = own.checked, start = own.start,
+      purge_floor = own.purge_floor, read_at = own.read_at,
+    }
     self.partitions = math.max(self.partitions, p + 1)
   end
   return self
@@ -36,11 +40,11 @@ end
 local function pinned(topic, overlay, pin, ...) return pin and new(topic, overlay, pin, ...) end
 
 --- Before the table had any key.
----@return sediment.table.moment
+---@return sediment.table.snapshot
 function Snapshot.empty() return new(false, false) end
 
 ---@param tbl table
----@return sediment.table.moment|false false if the table must be updated first
+---@return sediment.table.snapshot|false false if the table must be updated first
 function Snapshot.of(tbl)
   local source = tbl.source
   if not source then return false end
@@ -50,7 +54,7 @@ function Snapshot.of(tbl)
 end
 
 --- The present state of the same file.
----@return sediment.table.moment|false
+---@return sediment.table.snapshot|false
 function Snapshot:again() return pinned(self.topic, false, self.pin:again()) end
 
 --- An overlay shows the file wherever that is ahead of it.
@@ -59,9 +63,10 @@ function Snapshot:again() return pinned(self.topic, false, self.pin:again()) end
 function Snapshot:partition(p)
   local position, checked, start, floor
   if self.pin then position, checked, start, floor = self.pin:partition(p) end
-  local own = self.own[p] or NONE
-  return math.max(position or 0, own[1] or 0), math.max(checked or 0, own[2] or 0),
-    math.max(start or 0, own[3] or 0), math.max(floor or -1, own[4] or -1)
+  if not position then position, checked, start, floor = 0, 0, 0, -1 end
+  local own = self.own[p] or UNREAD
+  return math.max(position, own.position), math.max(checked, own.checked),
+    math.max(start, own.start, 0), math.max(floor, own.purge_floor)
 end
 
 --- When a cluster's partition had been read to its position, by the monotonic clock.
@@ -69,12 +74,12 @@ end
 ---@param p integer
 ---@return number?
 function Snapshot:read_at(tbl, p)
-  if self.own[p] then return self.own[p][5] end
+  if self.own[p] then return self.own[p].read_at end
   local read_ms = tbl.log.read_at and self.pin and select(5, self.pin:partition(p))
   return read_ms and tbl.log.read_at(tbl, read_ms) or nil
 end
 
---- A key's entry at this moment or later. Without an overlay it comes from the pinned file, whose
+--- A key's entry at this snapshot or later. Without an overlay it comes from the pinned file, whose
 --- heap then lists any change since. The value is false if the file or overlay is unusable.
 ---@param key string
 ---@return string|false|nil value, integer? offset, integer? partition
@@ -99,12 +104,13 @@ function Snapshot:is_spread(key, p)
   else
     value, _, holder, _, is_extended = self.pin:find(key)
   end
-  return value == false or holder == false or is_extended or (holder or p) ~= p
+  if value == false or is_extended then return true end
+  return holder ~= nil and holder ~= p
 end
 
---- Whether only the records between the two moments have changed the table, and whether there are
+--- Whether only the records between the snapshots have changed the table, and whether there are
 --- any. Both are of one topic.
----@param later sediment.table.moment
+---@param later sediment.table.snapshot
 ---@return boolean is_continuous, boolean? has_records
 function Snapshot:leads_to(later)
   local has_records = false
@@ -132,7 +138,8 @@ end
 ---@param offset integer
 ---@return boolean
 function Snapshot:covers(key, p, offset)
-  return self:has_applied(p, offset) and self.pin:find(key) and true or false
+  if not self:has_applied(p, offset) then return false end
+  return self.pin:find(key) and true or false
 end
 
 function Snapshot:close()

@@ -41,7 +41,9 @@ local function is_in_base(self, version)
   return self.base and (self.base:position(version.partition) or 0) > version.offset
 end
 
-local function count_of(list) return list[1] and versions.winner(list).value and 1 or 0 end
+local function one_if(condition) return condition and 1 or 0 end
+
+local function count_of(list) return one_if(list[1] and versions.winner(list).value) end
 
 local function has_value(list)
   for _, version in ipairs(list) do
@@ -76,14 +78,14 @@ function Overlay:add(key, version)
 end
 
 function Overlay:publish()
-  for p, added in pairs(self.pending or NONE) do
+  self.pending = self.pending or {}
+  for p, added in pairs(self.pending) do
     for key, version in pairs(added) do self:set(key, p, version) end
     self.pending[p] = nil
   end
-  self.pending = self.pending or {}
-  for p, place in pairs(self.reading) do
+  for p, progress in pairs(self.reading) do
     local own = self.partitions[p] or {}
-    for name, value in pairs(place) do own[name] = value end
+    for name, value in pairs(progress) do own[name] = value end
     self.partitions[p] = own
   end
   if self.stale then self:prune() end
@@ -144,7 +146,8 @@ end
 ---@return boolean? is_extended
 function Overlay:locate(key)
   local list = self:versions(key)
-  return list and (versions.winner(list) or NONE).partition, list and list[2] ~= nil
+  if not list then return false, false end
+  return (versions.winner(list) or NONE).partition, list[2] ~= nil
 end
 
 ---@param key string
@@ -169,7 +172,7 @@ end
 
 local function count_by_scan(self)
   local count, keys, from = 0, {}, 0 ---@type integer, string[], integer|false|nil
-  for key in pairs(self.records) do count = count + (self:entry(key) and 1 or 0) end
+  for key in pairs(self.records) do count = count + one_if(self:entry(key)) end
   while from do
     local found
     from, found = self.base:keys(from, "", keys)
@@ -180,22 +183,31 @@ local function count_by_scan(self)
   return from == nil and not self.is_unusable and count
 end
 
--- Returns the keys, the file's size, and whether no writer has published anything meanwhile.
-local function count_once(self)
-  local count, bytes, _, expiring, extended, sequence = self.base:count()
-  if not count then return false, nil, true end
-  local total = count ---@type integer|false
+-- Whether the file still counts keys that the overlay knows to be removed from the log.
+local function has_expired_keys(self, has_versions)
   for p, own in pairs(self.partitions) do
     local _, _, start, _, _, _, floor = self.base:position(p)
-    expiring = expiring or not start
-      or (start >= 0 and (start < own.start or (extended > 0 and floor < own.purge_floor)))
+    if not start then return true end
+    local is_outdated = start < own.start or has_versions and floor < own.purge_floor
+    if start >= 0 and is_outdated then return true end
   end
-  if not expiring and not next(self.records) then return count, bytes, true end
-  for key in pairs(expiring and NONE or self.records) do
-    total = total + (self:entry(key) and 1 or 0) - (self.base:entry(key) and 1 or 0)
+  return false
+end
+
+-- Returns the keys, the file's size, and whether no writer has published anything meanwhile.
+local function count_once(self)
+  local count, bytes, _, is_expiring, extended, sequence = self.base:count()
+  if not count then return false, nil, true end
+  if is_expiring or has_expired_keys(self, extended > 0) then
+    count = count_by_scan(self)
+  elseif not next(self.records) then
+    return count, bytes, true
+  else
+    for key in pairs(self.records) do
+      count = count + one_if(self:entry(key)) - one_if(self.base:entry(key))
+    end
   end
-  if expiring then total = count_by_scan(self) end
-  return total, bytes, select(6, self.base:count()) == sequence
+  return count, bytes, select(6, self.base:count()) == sequence
 end
 
 ---@return integer|false keys

@@ -23,9 +23,8 @@ local function lacks_only(tbl, overlay, version)
     local start, log_end, floor = tbl.log.bounds(tbl.topic, p)
     if not own or start ~= own.start or floor ~= own.purge_floor then return false end
     if log_end ~= own.position + (p == version.partition and 1 or 0) then return false end
-    if own.checked < own.position or (overlay.base and filed ~= own.base_position) then
-      return false
-    end
+    if own.checked < own.position then return false end
+    if overlay.base and filed ~= own.base_position then return false end
     missing = missing + log_end - math.max(start, filed or 0)
   end
   return missing <= RECORDS_MAX and overlay.reading[version.partition].position == version.offset
