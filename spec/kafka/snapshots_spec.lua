@@ -249,7 +249,7 @@ describe("a snapshot of a cluster's table", function()
     local origins = { [last .. " 0:0:" .. first] = "snapshot", ["-"] = "snapshot", [first] = "log", ["- 0:0:" .. last] = "log" }
     for words, origin in pairs(origins) do
       function log.seal(state) return ("table of a cluster, 1\n%.0f %s\n%s"):format(now, words, state.schema) end
-      assert(assert(store:table(name, { snapshot = true })):snapshot())
+      assert(assert(open_table()):snapshot())
       log.seal = nil
       assert.equal(origin, select(2, look()).origin, words)
     end

@@ -44,15 +44,12 @@ local function is_id_recent(tbl)
   return is_polled or now - tbl.identified_ms < VERIFY_MS
 end
 
-local function no_record() return nil end
-
---- Whether two ids, either of which may be unknown, show different topics.
----@param earlier string|false|nil
----@param id string|false|nil
+--- Whether the topic has another id now than a known one.
+---@param earlier string|false
+---@param id string|false
 ---@return boolean
 function same_log.is_other_id(earlier, id)
-  local log = { topic_id = id or nil, start = 0, log_end = 0, digest_at = no_record }
-  return position.check({ offset = 0, topic_id = earlier or nil }, log) == "replaced"
+  return position.is_other_topic(earlier or nil, id or nil)
 end
 
 --- Whether the topic has been recreated since it had that id.
