@@ -1,6 +1,6 @@
 -- Warns when an exactly-once job continues after a failed write. Lua cannot show whether the script
 -- has looked at the result, and one that has must keep working, so this is no error.
-local is_answer = require("sediment.transaction.unchecked_errors").is_answer
+local is_condition = require("sediment.transaction.unchecked_errors").is_condition
 local transient = require "sediment.base.transient"
 
 local lapses = {}
@@ -19,7 +19,7 @@ function lapses.note(outbox, method, topic, message, code)
   if transient.is(message, outbox.since) then outbox.lost_write = outbox.lost_write or message end
   local call = topic and ("%s in topic '%s'"):format(method, topic) or "a " .. method
   local id = ("%s %s"):format(call, tostring(code))
-  if not (outbox.is_muted or outbox.reported[id] or is_answer(method, code)) then
+  if not (outbox.is_muted or outbox.reported[id] or is_condition(method, code)) then
     outbox.lapses = outbox.lapses or {}
     outbox.lapses[id] = outbox.lapses[id] or WARNING:format(call, message)
   end
