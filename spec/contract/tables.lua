@@ -224,6 +224,14 @@ describe("report an expiry before a put with an earlier timestamp", function()
           assert.matches(write == placed and "^a?%-+c$" or "^%-bc$", changes(watcher, key, "c"))
           assert.equal("c", assert(store:table(name)):get(key))
         end
+        local marked = 0
+        for _, _, value, timestamp, headers in topic:records { partition = partitions - 1 } do
+          if not value and timestamp == past + 2 then
+            assert.same({ { "sediment.expired" } }, headers)
+            marked = marked + 1
+          end
+        end
+        assert.is_true(marked >= 2)
       end)
     end
   end

@@ -7,8 +7,9 @@ local VALUE, MINUTE, TTL = ("x"):rep(1000), 60000, { ttl = "1m" }
 
 local function tombstones(topic)
   local keys = {}
-  for _, key, value in topic:records { partition = "all" } do
-    if not value then keys[#keys + 1] = key end
+  for _, key, value, _, headers in topic:records { partition = "all" } do
+    local is_marked = headers and headers[1][1] == "sediment.expired"
+    if not value then keys[#keys + 1] = is_marked and key or "unmarked " .. key end
   end
   table.sort(keys)
   return keys

@@ -26,6 +26,7 @@ describe("the sweep", function()
     maintain_after(1)
     assert.equal("a-", support.words(topic:records { from = 4 }))
     assert.equal(support.now - 6, support.collect(topic:records { from = 4 })[1].timestamp)
+    assert.same({ { "sediment.expired" } }, select(5, topic:records { from = 4 }()))
   end)
 
   it("reaches count and on_change", function()

@@ -81,7 +81,7 @@ end
 --- Plans every topic. A cluster does not report its actual use or free space.
 ---@param store sediment.store
 ---@return table plan
----@return table<string, sediment.position[]> positions by topic
+---@return table<string, sediment.group_position[]> positions by topic
 function capacity.plan(store)
   local plan, by_topic = { topics = {}, groups_at_risk = {}, worst_case = 0, growth = 0 }, {}
   local is_local, groups = call.is_local(store), group_status.all(store)

@@ -9,7 +9,7 @@ local mirrors = {}
 
 -- The log is current even if the mirror has crashed, and its status is not.
 ---@param mirror sediment.mirror_summary
----@param positions sediment.position[]
+---@param positions sediment.group_position[]
 local function measure(mirror, positions)
   local lag, oldest_ms = 0, nil
   for _, at in ipairs(positions) do
@@ -25,7 +25,7 @@ end
 ---@param list sediment.mirror_summary[]
 ---@param groups table<string, sediment.group_status>
 ---@param topic string
----@param positions sediment.position[] in that topic
+---@param positions sediment.group_position[] in that topic
 function mirrors.collect(list, groups, topic, positions)
   local found = {}
   for group, status in pairs(groups) do found[group] = status.mirrors and status.mirrors[topic] end

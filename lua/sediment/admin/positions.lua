@@ -33,7 +33,7 @@ function positions.timestamp_at(topic, p, offset)
   return ok and timestamp and timestamp >= 0 and timestamp or nil
 end
 
----@class sediment.position
+---@class sediment.group_position
 ---@field group string
 ---@field topic string
 ---@field partition integer
@@ -43,7 +43,7 @@ end
 ---@field timestamp? integer of the next record
 ---@field retention_used? number the share of retention.ms or retention.bytes that the lag takes
 
----@param position sediment.position
+---@param position sediment.group_position
 ---@param config table<string, any>
 ---@param stats sediment.partition_stats
 ---@param size? integer over both tiers
@@ -67,7 +67,7 @@ end
 ---@param topic sediment.topic
 ---@param stats sediment.topic_stats
 ---@param now integer
----@return sediment.position[]
+---@return sediment.group_position[]
 function positions.of_topic(groups, name, topic, stats, now)
   local list, readers = {}, {}
   local config = call.is_local(topic) and must(topic:config())

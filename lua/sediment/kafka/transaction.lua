@@ -5,6 +5,7 @@ local changes = require "sediment.table.rules.change"
 local check = require "sediment.base.check"
 local claims = require "sediment.consumer.claims"
 local core = require "sediment.kafka.core"
+local expired = require "sediment.metadata.expired"
 local expiry = require "sediment.table.rules.expiry"
 local placement = require "sediment.table.rules.placement"
 local to_key = require("sediment.core").key
@@ -120,7 +121,8 @@ local function show_expiry(self, entry, writer, state, key, timestamp)
   if not deadline then return true end
   local p = state.locate(state, key)
   entry.partitions_of[key] = { [p] = true }
-  return add(self, "delete", writer, key, nil, { timestamp = deadline, partition = p })
+  local options = { timestamp = deadline, headers = expired.HEADERS, partition = p }
+  return add(self, "delete", writer, key, nil, options)
 end
 
 function Attempt:write(state, key, text, options)
@@ -230,8 +232,10 @@ end
 function attempts.note_poll(life, backend, witnesses, list, ...)
   if not (list and list[1]) then return list, ... end
   local polled, first, second = claims.take(life, backend, witnesses)
-  for i = 1, polled and #list or 0 do
-    claims.note(assert(polled), list[i].topic, list[i].partition, list[i].offset)
+  if polled then
+    for _, record in ipairs(list) do
+      claims.note(polled, record.topic, record.partition, record.offset)
+    end
   end
   if first then first:release() end
   if second then second:release() end

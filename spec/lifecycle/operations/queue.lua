@@ -55,7 +55,9 @@ function remote.add_tasks(worker, step)
 end
 
 local function values_of(task, into)
-  for _, record in ipairs(task and task.records or {}) do into[#into + 1] = record.value end
+  for _, record in ipairs(task and task.records or {}) do
+    into[#into + 1] = record.value or "-" .. record.key
+  end
 end
 
 --- Takes tasks, and then finishes the oldest that the process holds. Returns the offered values.
@@ -123,6 +125,7 @@ end
 --- The model has `records` by value, each with these flags:
 ---   optional  something may have removed it, or its ttl may pass
 ---   gone      it must never be offered again
+---   erased    its tombstone may be offered
 ---   ended     it is in the output or a dead letter
 --- `may_lose` is set once the queue has a reason to report lost records.
 local function queue_model(world)
@@ -131,11 +134,18 @@ local function queue_model(world)
   return world.stored.tasks
 end
 
+-- Only `erase` deletes a key here, so any other tombstone is an expiry.
+local function check_offer(tasks, value)
+  local deleted = value:match "^%-(.*)"
+  local record = tasks.records[deleted or value]
+  if not record then fault("the queue offered the unknown record %s", value) end
+  if deleted and not record.erased then fault("the queue offered the expiry of %s", deleted) end
+  if deleted then return end
+  if record.ended or record.gone then fault("the queue offered %s after its end", value) end
+end
+
 local function check(world, tasks, offered)
-  for _, value in ipairs(offered or {}) do
-    local record = tasks.records[value] or fault("the queue offered the unknown record %s", value)
-    if record.ended or record.gone then fault("the queue offered %s after its end", value) end
-  end
+  for _, value in ipairs(offered or {}) do check_offer(tasks, value) end
   local logs, seen = world:read_store "store", {}
   for _, name in ipairs { DONE, DEAD } do
     for _, r in ipairs(logs[name] and logs[name].records or {}) do
@@ -203,7 +213,7 @@ steps.erase_task = {
       return "skipped"
     end
     local record = tasks.records[tasks.last]
-    record.optional, record.gone, tasks.may_lose = true, true, true
+    record.optional, record.gone, record.erased, tasks.may_lose = true, true, true, true
   end,
 }
 

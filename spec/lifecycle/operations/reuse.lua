@@ -7,6 +7,11 @@ local model = require "lifecycle.model"
 
 local steps, remote = {}, {}
 
+local function has_own_headers(r)
+  if not r.headers then return false end
+  return r.value ~= nil or r.headers[1][1] ~= "sediment.expired"
+end
+
 local WARM_UP = 100 -- Only a loop that has returned many records gets a lease.
 
 local function open(worker, step)
@@ -40,7 +45,7 @@ local function read(worker, handle, step)
     end
     handle.records[#handle.records + 1] = {
       topic = r.topic, partition = r.partition, offset = r.offset, timestamp = r.timestamp,
-      key = r.key, value = model.decode(r.value), has_headers = r.headers ~= nil,
+      key = r.key, value = model.decode(r.value), has_headers = has_own_headers(r),
     }
   end
   return false

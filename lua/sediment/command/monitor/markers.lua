@@ -10,7 +10,7 @@ local NAME_BYTES, LABEL_BYTES = 32, 48
 
 ---@class sediment.marker_label the groups at one place
 ---@field x number
----@field positions sediment.position[]
+---@field positions sediment.group_position[]
 ---@field text? string
 ---@field leftward? boolean whether the text is left of the marker
 ---@field lane? integer 0 is next to the segments
@@ -22,7 +22,7 @@ local function shortened(name)
   return (unicode.abbreviate(name, NAME_BYTES):gsub(" %(%d+ bytes%)$", ""))
 end
 
----@param positions sediment.position[]
+---@param positions sediment.group_position[]
 ---@return string
 local function names(positions)
   local list = shortened(positions[1].group)
@@ -35,7 +35,7 @@ local function names(positions)
 end
 
 --- Groups at the same place share a label. Labels that would overlap go into separate lanes.
----@param positions sediment.position[]
+---@param positions sediment.group_position[]
 ---@param x_of fun(ms?: number): number
 ---@param middle number labels point toward it, so that they stay on the page
 ---@return sediment.marker_label[] labels

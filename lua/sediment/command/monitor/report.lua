@@ -42,8 +42,8 @@ local function redact(t)
 end
 
 --- `sediment copy` keeps its progress in a group that reads nothing.
----@param positions sediment.position[]
----@return sediment.position[]
+---@param positions sediment.group_position[]
+---@return sediment.group_position[]
 local function without_internal_groups(positions)
   local shown = {}
   for _, at in ipairs(positions) do

@@ -137,7 +137,7 @@ local function show(result)
   if result.estimate then estimate.show(result) end
 end
 
----@param at sediment.position
+---@param at sediment.group_position
 ---@return string
 local function describe_risk(at)
   local place = ("group '%s' on %s-%d"):format(text.escaped(at.group), at.topic, at.partition)
@@ -152,7 +152,7 @@ local function describe_risk(at)
 end
 
 --- A line for each group and topic, about its worst partition. The worst line is first.
----@param positions sediment.position[]
+---@param positions sediment.group_position[]
 ---@return string[]
 function plan.risks(positions)
   local worst, index, lines = {}, {}, {}
