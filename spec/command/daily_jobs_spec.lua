@@ -53,20 +53,6 @@ describe("the command", function()
     assert.equal("resync", poll())
   end)
 
-  it("warns even with --quiet that windows may count the removal of a deadline", function()
-    commands.fill(1, { cleanup_policy = "compact" })
-    local state = assert(store:table "t")
-    assert(state:put("a", 1, { ttl = "1000d" }) and state:put("a", 1, { sync = true }))
-    commands.write([[
-      local window
-      return {
-        topics = { "t" }, exactly_once = true, checkpoint = false,
-        init = function(_, own) window = own:window("w", { size_ms = "1d", on_close = type }) end,
-        on_record = function(r) window:add(r.key, r, function() return 1 end) end,
-      }]], "g.lua")
-    assert.matches("has no deadline.*mixed_ttl", (select(2, run("run", "g.lua", "--quiet"))))
-  end)
-
   it("warns that moving a group does not move its checkpoint", function()
     commands.fill(3)
     commands.write("return { topics = { 't' }, checkpoint = true, on_record = type }", "g.lua")

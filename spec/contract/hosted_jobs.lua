@@ -169,27 +169,6 @@ it("closes windows over transactional input in several partitions", function()
   assert.equal("1000=4 2000=4 3000=4", support.words(store:topic(names.out):records()))
 end)
 
-it("warns of a record without a deadline if its windows had one with, in any run", function()
-  local function warnings_after(options, has_mixed_ttl)
-    local window
-    assert(input:append("k", "v", options))
-    local job = start {
-      exactly_once = true, checkpoint = false,
-      init = function(_, own)
-        local given = { size_ms = "1d", on_close = function() end, mixed_ttl = has_mixed_ttl }
-        window = assert(own:window(names.windows, given))
-      end,
-      on_record = function(r) window:add(r.key, r, function(n) return (n or 0) + 1 end) end,
-    }
-    drain(job)
-    return table.concat(job:stats().warnings, "\n")
-  end
-  local far = { { "sediment.expires", "99999999999999" } } -- It does not set key.expiry.
-  assert.no_matches("has no deadline", warnings_after() .. warnings_after { headers = far })
-  assert.matches("@2 has no deadline", warnings_after())
-  assert.no_matches("has no deadline", warnings_after(nil, true))
-end)
-
 it("runs a script without exactly_once", function()
   for round = 1, 2 do
     local seen = {}

@@ -146,13 +146,12 @@ describe("a job", function()
       end)
     end
 
-    it("warns if a record may be the unmarked removal of a deadline", function()
+    it("does not count the removal of a deadline", function()
       local state = assert(store:table "t")
-      assert(state:put("a", 1, { ttl = "1h" }) and state:expire("a", "2h") and state:delete "b")
-      assert.no_matches("deadline", warnings(counting()))
-      assert(state:expire("a", false) and state:put("b", 1))
-      local text = warnings(counting())
-      assert.matches("^t%-0@4 has no deadline, unlike other records[^\n]*$", text)
+      assert(state:put("a", 1, { ttl = "1h" }) and state:expire("a", false))
+      close_all()
+      assert(drain(counting()))
+      assert.equal("n=1", words "out")
     end)
 
     it("rejects settings that have an unknown member", function()

@@ -9,7 +9,7 @@ local sorted_keys = require("lifecycle.script").sorted_keys
 local steps, remote = {}, {}
 
 local LOG = { cleanup_policy = "delete", retention_ms = -1 }
--- Without key.expiry, as on a cluster, the windows must remember that they have seen a deadline.
+-- Without key.expiry, as on a cluster, no tombstone follows a renewed reading.
 local READINGS = { cleanup_policy = "delete", retention_ms = -1, key_expiry = false }
 local SIZE, STEP, GRACE = 2000, 1000, 500
 local LAPSE = 7
@@ -143,19 +143,14 @@ local function add_readings(world, step, all)
   world:call(step.process, "add_readings", added)
 end
 
--- A run that completes gives each warning if its readings call for it, and only then.
-local function check_warnings(readings, from, warnings, mixed_ttl)
-  local has_deadlines, has_plain, has_lapse = false, false, false
-  for i, r in ipairs(readings) do
-    has_deadlines = has_deadlines or r.is_renewal == true
-    has_plain = has_plain or i > from and has_deadlines and not r.is_renewal
-    has_lapse = has_lapse or i > from and r.value > 0 and r.value % LAPSE == 0
+-- A run that completes warns of an unchecked failure if its readings have one, and only then.
+local function check_warnings(readings, from, warnings)
+  local is_due = false
+  for i = from + 1, #readings do
+    is_due = is_due or readings[i].value > 0 and readings[i].value % LAPSE == 0
   end
-  local due = { ["has no deadline"] = has_plain and not mixed_ttl, ["job continued"] = has_lapse }
-  for text, is_due in pairs(due) do
-    local is_given = warnings:find(text, 1, true) ~= nil
-    if is_given ~= is_due then fault("the meter is wrong about '%s': %s", text, warnings) end
-  end
+  local is_given = warnings:find("job continued", 1, true) ~= nil
+  if is_given ~= is_due then fault("the meter is wrong about a failed write: %s", warnings) end
 end
 
 --- `readings` has a letter of MOVES for each.
@@ -177,7 +172,7 @@ steps.meter = {
     local from = world:call("observer", "meter_offset")
     local warnings = world:call(step.process, "run_meter", step, nil, step.crash)
     compare(world, world.stored.readings, warnings)
-    if warnings then check_warnings(world.stored.readings, from, warnings, step.mixed_ttl) end
+    if warnings then check_warnings(world.stored.readings, from, warnings) end
   end,
 }
 

@@ -4,6 +4,7 @@ local SortedKeys = require "sediment.table.shared.sorted_keys"
 local access = require "sediment.table.rules.access"
 local deadlines = require "sediment.table.rules.deadlines"
 local errors = require "sediment.base.errors"
+local expired = require "sediment.metadata.expired"
 local shown_key = require "sediment.table.values.shown_key"
 local transaction = require "sediment.transaction"
 local transient = require "sediment.base.transient"
@@ -23,7 +24,6 @@ local OVERWRITTEN = CHANGED .. "; the job's commit may have overwritten that cha
 ---@field offset? integer with `partition` and `deadline`: the key's entry, if it was live
 ---@field partition? integer
 ---@field deadline? integer
----@field timestamp? integer its tombstone gets this in a tiered topic with keys in other partitions
 ---@field low? string with `high`: the range
 ---@field high? string
 ---@field only_warns? boolean a change does not stop the job
@@ -33,7 +33,6 @@ local OVERWRITTEN = CHANGED .. "; the job's commit may have overwritten that cha
 ---@class sediment.job.table_condition: sediment.job.condition
 ---@field live? table<string, integer|false> the deadlines of the keys that it has read, if any
 --- key can expire; other keys' tombstones then change nothing that it has seen
----@field timestamps table<string, integer> of those with a deadline, in a tiered topic
 
 ---@param state table
 ---@return integer[]
@@ -53,27 +52,25 @@ function conditions.note(of, key, is_live)
   if not read then
     if not of.outbox.owns_tables or state.time or state:is_inside() then return end
     of.view:own "" -- It catches up with the last commit.
-    read = { state = state, since = conditions.positions(state), timestamps = {} }
+    read = { state = state, since = conditions.positions(state) }
     target.reads[state], read.live = read, target.has_expiry and {} or nil
   end
   local live = read.live
   if not (live and key) or live[key] ~= nil or target.versions[key] then return end
   local is_held, deadline = state.holds(state, key)
   if is_held or is_live then live[key] = deadline or false end
-  if deadline and target.is_tiered then
-    read.timestamps[key] = select(3, state.find(state, key, false, deadlines.IGNORED))
-  end
 end
 
 local function scan(state, p, from, to, found)
   from = math.max(from, must(state.topic:earliest(p)))
   if from >= to then return end
-  for offset, key, value, timestamp in state.topic:records { partition = p, from = from } do
+  for offset, key, value, _, headers in state.topic:records { partition = p, from = from } do
     if key and not found.records[key] then
       found.records[key] = {}
       found.keys:add(key)
     end
-    local record = { partition = p, offset = offset, deleted_at = not value and timestamp }
+    local record = { partition = p, offset = offset, is_tombstone = not value }
+    record.is_expiry = expired.is_marked(value, headers)
     if key then table.insert(found.records[key], record) end
   end
 end
@@ -93,22 +90,17 @@ local function appended(list, state, cache)
   return cache[state]
 end
 
--- Maintenance dates a tombstone with the key's deadline, unless the topic's configs prevent that.
-local function is_expiry(read, timestamp)
-  if not read.deadline or timestamp == read.deadline then return true end
-  local config = must(read.state.topic:config())
-  if config["remote.storage.enable"] and timestamp == read.timestamp then return true end
-  local oldest = deadlines.now(read.state) - config["message.timestamp.before.max.ms"]
-  local is_redated = config["message.timestamp.type"] == "LogAppendTime" or timestamp <= oldest
-  return is_redated and timestamp > read.deadline
+-- A tombstone is no change if it is an expiry, or if the job has seen no value with a deadline.
+local function is_change(record, deadline)
+  if not record.is_tombstone then return true end
+  return deadline ~= nil and not record.is_expiry
 end
 
 local function is_written(read, records)
   for _, record in ipairs(records or {}) do
     local is_later = record.offset >= (read.since[record.partition + 1] or 0)
       and not (record.partition == read.partition and record.offset <= read.offset)
-    local is_change = is_later and not (record.deleted_at and is_expiry(read, record.deleted_at))
-    if is_change then return true end
+    if is_later and is_change(record, read.deadline) then return true end
   end
   return false
 end
@@ -140,12 +132,9 @@ end
 
 local function is_overwritten(read, key, records)
   local deadline = read.live and read.live[key]
-  local entry = { state = read.state, deadline = deadline, timestamp = read.timestamps[key] }
   local is_permanent = not read.live or deadline == false
   for _, record in ipairs(records) do
-    if is_permanent or not (record.deleted_at and is_expiry(entry, record.deleted_at)) then
-      return true
-    end
+    if is_permanent or is_change(record, deadline) then return true end
   end
   return false
 end

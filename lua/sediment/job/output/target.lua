@@ -27,7 +27,6 @@ local BATCH_FRAMING, DEADLINE_BYTES = 100, 40
 ---@field listed table<string, integer> where that list last got each key for a write
 ---@field reads table<table, sediment.job.table_condition> by table, since the last commit
 ---@field has_expiry? boolean maintenance writes tombstones for its keys
----@field is_tiered? boolean
 ---@field noted integer no view has read that list beyond this index
 ---@field has_skew? boolean another writer has changed what a transaction has only read
 ---@field has_windows? boolean
@@ -59,7 +58,6 @@ function Target:configure()
   self.safe_bytes, self.count = self.max_bytes * 0.75 - BATCH_FRAMING, nil
   self.is_compacted = tostring(config["cleanup.policy"]):find "compact" ~= nil
   self.has_expiry = self.has_expiry or self.is_local and config["key.expiry"] == true
-  self.is_tiered = config["remote.storage.enable"] == true
   local function limit(side)
     if config["message.timestamp.type"] == "LogAppendTime" then return math.huge end
     return math.min(number("message.timestamp." .. side .. ".max.ms"),

@@ -39,11 +39,11 @@ end
 local function read(self, use, state, key, is_in_range)
   local view = use.of_job.view
   if not use.since then conditions.note(use.of_job) end
-  local value, offset, timestamp, p, deadline = view:find(key, self)
+  local value, offset, _, p, deadline = view:find(key, self)
   if use.since and not view:own(key) and access.covers(state, key) then
     use.keys[key] = use.keys[key] or {
       state = state, since = use.since, key = key, offset = offset, partition = p,
-      deadline = deadline, timestamp = timestamp,
+      deadline = deadline,
     }
     if is_in_range then use.keys[key].is_in_range = true end
   end

@@ -18,8 +18,7 @@ local usage = require "sediment.base.usage"
 local HEADER = '{"job":"%s","size_ms":%.0f,"step_ms":%.0f,"format":"%s",' ..
   '"watermark":%.0f,"active_ms":%.0f}'
 local HEADER_PATTERN = "^" .. HEADER:gsub("%%s", "([%%w_]+)"):gsub("%%%.0f", "(%%-?%%d+)") .. "$"
-local EXPIRING = ',"expiring":"%s"}' -- It replaces the header's closing brace.
-local EXPIRING_PATTERN = "^(.*)" .. EXPIRING:format "([%w._,-]+)" .. "$"
+local OBSOLETE = ',"expiring":"[%w._,-]+"}$' -- Release 0.4.0 may have written this last member.
 -- Release 0.4.0 would emit the windows after the watermark again, but it rejects this header.
 local REWOUND = '{"rewound":true,'
 local EMITTED = "sediment.emitted"
@@ -35,7 +34,6 @@ local EDITED = "add: fold has changed the record, which other windows and on_lat
 ---@field watermark integer
 ---@field active_ms integer when a record was last added, by the store's clock; 0 without idle_ms
 ---@field emitted? sediment.window.emitted
----@field expiring? table<string, true> inputs without key.expiry that have had a deadline
 
 ---@class sediment.window.contents
 ---@field table sediment.job.table
@@ -78,16 +76,11 @@ end
 function Contents:header()
   local text = self.table.view:get "t"
   if not text and not self.table.view:range { limit = 1 }() then return nil end
-  text = (text or ""):gsub("^" .. REWOUND, "{")
-  local settings, names = text:match(EXPIRING_PATTERN)
-  text = settings and settings .. "}" or text
+  text = (text or ""):gsub("^" .. REWOUND, "{"):gsub(OBSOLETE, "}")
   local job, size, step, name, watermark, active_ms = text:match(HEADER_PATTERN)
-  local expiring = {}
-  for topic in (names or ""):gmatch "[^,]+" do expiring[topic] = true end
   return job ~= nil and {
     job = job, size = tonumber(size), step = tonumber(step), format = name,
     watermark = tonumber(watermark), active_ms = tonumber(active_ms),
-    expiring = names and expiring,
   }
 end
 
@@ -114,10 +107,7 @@ end
 --- Also saves `emitted`.
 ---@param h sediment.window.header
 function Contents:set_header(h)
-  local text, names = HEADER:format(h.job, h.size, h.step, h.format, h.watermark, h.active_ms), {}
-  for topic in pairs(h.expiring or names) do names[#names + 1] = topic end
-  table.sort(names)
-  if names[1] then text = text:sub(1, -2) .. EXPIRING:format(table.concat(names, ",")) end
+  local text = HEADER:format(h.job, h.size, h.step, h.format, h.watermark, h.active_ms)
   local emitted = h.emitted --[[@as sediment.window.emitted]]
   if emitted.last > math.max(h.watermark, 0) then text = REWOUND .. text:sub(2) end
   write(self, "t", text, { headers = { { EMITTED, emitted:encode() } } })

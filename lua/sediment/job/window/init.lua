@@ -4,7 +4,6 @@ local check = require "sediment.base.check"
 local input = require "sediment.job.window.input"
 local to_key = require("sediment.table.class").to_key
 local transient = require "sediment.base.transient"
-local unmarked = require "sediment.job.window.unmarked"
 local usage = require "sediment.base.usage"
 
 local LATE = "late record: its window from %s in '%s' has closed"
@@ -47,7 +46,7 @@ function windows.refresh(self)
   if self.undone == outbox.undone then return end
   local header = self.contents:header()
   self.undone, self.watermark = outbox.undone, header and header.watermark or -math.huge
-  self.expiring, self.emitted = header and header.expiring, self.contents:emitted(self.watermark)
+  self.emitted = self.contents:emitted(self.watermark)
 end
 
 --- Completes the windows that end by that time.
@@ -112,11 +111,7 @@ function Window:add(key, record, fold)
   check_arguments(self, record, fold)
   key = to_key(key, "add")
   windows.refresh(self)
-  if self.set.headers or self.set.expiring or self.expiring then
-    local is_renewal = input.is_renewal(self.set)
-    unmarked.check(self, is_renewal)
-    if is_renewal then return true end
-  end
+  if self.set.headers and input.is_renewal(self.set) then return true end
   if record.value == nil and record.offset and record.partition and record.topic then
     return skip_tombstone(self, record)
   end

@@ -16,7 +16,7 @@ end
 ---@param set sediment.window.set
 ---@return boolean
 function input.is_renewal(set)
-  local record = renewal.header(set.headers or nil) and input.record(set.outliers.run)
+  local record = renewal.header(set.headers) and input.record(set.outliers.run)
   return record and renewal.of(record) or false
 end
 

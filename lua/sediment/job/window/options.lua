@@ -6,7 +6,8 @@ local usage = require "sediment.base.usage"
 
 local KNOWN = {
   size_ms = true, step_ms = true, grace_ms = true, idle_ms = true, format = true,
-  on_close = "function", on_late = "function", mixed_ttl = "boolean",
+  on_close = "function", on_late = "function",
+  mixed_ttl = "boolean", -- It has no effect.
 }
 local LONGEST_MS = 3660 * 86400000 -- The ends of windows must fit into their keys.
 local MOST_WINDOWS = 10000 -- for one record
@@ -40,6 +41,6 @@ return function(given)
   return {
     size = size, step = step, grace = given.grace_ms == nil and 0 or duration(given, "grace_ms", 0),
     idle = given.idle_ms ~= nil and duration(given, "idle_ms", 0), format = name,
-    on_close = given.on_close, on_late = given.on_late, has_mixed_ttl = given.mixed_ttl,
+    on_close = given.on_close, on_late = given.on_late,
   }
 end

@@ -3,7 +3,6 @@
 local Outliers = require "sediment.job.window.outliers"
 local errors = require "sediment.base.errors"
 local merge = require "sediment.job.input.merge"
-local unmarked = require "sediment.job.window.unmarked"
 
 local must = errors.must
 
@@ -25,7 +24,6 @@ function order.source(run)
     grace, size = math.max(grace, window.grace), math.min(size, window.size)
   end
   windows.outliers = Outliers.new(run, grace + size)
-  windows.expiring = unmarked.expiring_topics(source)
   function source.is_from_future(record, ...)
     local is_ahead = record.timestamp > windows:at_most_now(record.timestamp) + grace + SKEW_MS
     -- The clock may have passed it by the time it leaves its queue.

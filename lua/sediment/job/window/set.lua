@@ -31,8 +31,6 @@ local ORPHANED = "topic '%s' has windows, but group '%s' has no commits, so reco
 ---@field has_begun boolean `init` has returned
 ---@field is_due boolean some windows may be complete, and must close before the next record
 ---@field headers? table[]|false of the last input record
----@field expiring? table<string, true>|false the inputs that have key.expiry
----@field has_unmarked? boolean unmarked.lua has warned
 ---@field clock number the latest reading of the store's clock
 ---@field on_late sediment.window.late set by the runner
 local Set = {}

@@ -8,6 +8,7 @@ local class = require "sediment.table.class"
 local coalescing = require "sediment.job.output.coalescing"
 local conditions = require "sediment.job.output.conditions"
 local deadlines = require "sediment.table.rules.deadlines"
+local expired = require "sediment.metadata.expired"
 local expiry = require "sediment.table.rules.expiry"
 local freshness = require "sediment.table.kv.freshness"
 local lapses = require "sediment.job.output.unchecked_errors"
@@ -149,7 +150,8 @@ function tables.write(self, method, key, text, options)
   self.view:admit(key, version.text)
   local own = text and options and options.timestamp and self.view:own(key)
   if options and own and expiry.is_hidden(self.real, own.deadline, options.timestamp) then
-    tables.write(self, "delete", key, nil, { timestamp = options.timestamp })
+    local marked = { timestamp = options.timestamp, headers = expired.HEADERS }
+    tables.write(self, "delete", key, nil, marked)
   end
   version.state, self.target.is_written = self.real, true
   self.outbox:write(self.target, key, version, size, self.coalesces)
@@ -181,7 +183,6 @@ function tables.modify(self, state, key, change, instant)
   if since then
     self.outbox:depend {
       state = state, since = since, key = key, offset = offset, partition = p, deadline = deadline,
-      timestamp = deadline and select(3, state.find(state, key, false, deadlines.IGNORED)),
     }
   end
   return written, where
