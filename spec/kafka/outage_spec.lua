@@ -75,7 +75,7 @@ describe("during an outage of the cluster", function()
     finally(function() kafka.transact = transact end)
     function kafka.transact() return nil, "no response", "timeout" end
     function Scheduler.blocking.host.log(text) warning = text:match "cannot renew" or warning end
-    job.engine.run.committer.keep_alive_at = 0 -- as after some idle seconds
+    job.engine.run.renew_at = 0 -- as after some idle seconds
     assert(real.await(PATIENCE_S, function() return assert(job:run(100)) and warning end))
     kafka.transact = transact
     fill(COUNT / 2 + 1, COUNT)
@@ -132,7 +132,8 @@ describe("during an outage of the cluster", function()
       local of_store = sources.of_store
       function sources.of_store()
         sources.of_store = of_store
-        return require("sediment.base.transient").fail("no leader", "unavailable")
+        local transient = require "sediment.base.transient"
+        require("sediment.base.errors").must(transient.fail("no leader", "unavailable"))
       end
       io.stdout:setvbuf "line"
       return { topics = { %q }, group = %q, on_record = function(r) print(r.value) end }]])

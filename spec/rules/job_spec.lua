@@ -176,7 +176,7 @@ describe("a job's table", function()
       objects:get("k").n, objects:entry("k").n, objects:record("k").value.n = 2, 3, 4
       for _, value in objects:pairs() do value.n = 5 end
       assert.same({ 2, 1 }, { objects:get("k").n, objects:entry("k").n })
-      outbox.loans:end_call()
+      outbox.borrowed:end_call()
       assert.same({ n = 1 }, objects:get "k")
       objects:get("k").n = 6
       job:transaction(function(tx) tx:abort() end)

@@ -5,6 +5,7 @@ local core = require "sediment.core"
 local errors = require "sediment.base.errors"
 local files = require "sediment.admin.files"
 local job_commit = require "sediment.metadata.job_commit"
+local job_topic = require "sediment.metadata.job_topic"
 local offsets = require "sediment.local.offsets"
 
 local checkpoints = {}
@@ -182,16 +183,29 @@ local function erase_in(job, name, in_log, groups, outputs)
   if not ok then error(failure, 0) end
 end
 
+-- Returns what jobs with tables have recorded about themselves, by group.
+local function job_records(store)
+  local topic, message, code = store:topic(job_topic.NAME)
+  if code == "unknown_topic" then return {} end
+  return job_topic.read(must(topic, message, code), job_topic.RECORD)
+end
+
 --- The state of a job without a readable checkpoint cannot be searched, so it may have held a key.
+--- A job with tables has no such state.
 ---@param job sediment.erasure_job
 ---@param searched table<string, boolean> by group
 ---@param outputs table<string, true> receives their output topics, where they are known
 local function mark_unsearched(job, searched, outputs)
+  local records = job_records(job.store)
   for group, known in pairs(must(offsets.all(job.store))) do
-    local _, any = next(searched[group] == nil and known.topics[job.name] or {})
-    local commit = any and job_commit.parse(any.metadata)
-    for topic in (commit and commit.outputs or ""):gmatch "[^,]+" do outputs[topic] = true end
-    if commit and (commit.first or not commit.tracked) then mark(job.store, group, "erased") end
+    local _, any = next(known.topics[job.name] or {})
+    local commit = any and searched[group] == nil and job_commit.parse(any.metadata)
+    if commit then
+      local facts = commit.record and job_commit.parse_record(records[group]) or commit
+      for topic in pairs(job_commit.set_of(facts.outputs)) do outputs[topic] = true end
+      local may_have_state = not commit.serial and (commit.first or not commit.tracked)
+      if may_have_state then mark(job.store, group, "erased") end
+    end
   end
 end
 

@@ -57,7 +57,7 @@ local function print_all(from, given, ends, formatted)
   local check_retention = overdue.watch(complain, given.follow and given.topic and stores.path(given) or nil)
   while left > 0 do
     check_retention()
-    local spans = must(from:read(given.key and MOST or math.min(MOST, left), given.follow and SLICE_MS or 0))
+    local spans = from:read(given.key and MOST or math.min(MOST, left), given.follow and SLICE_MS or 0)
     for _, span in ipairs(spans) do
       local to = ends[span.partition]
       local offset, timestamp
@@ -69,7 +69,7 @@ local function print_all(from, given, ends, formatted)
       end
       left, offset, timestamp = printer:status()
       warned = warned or offset and notices.timestamp("sediment cat", { offset = offset, timestamp = timestamp })
-      if to and from.buffer:offset(span.last) + 1 >= to then must(from:pause(span.topic, span.partition, true)) end
+      if to and from.buffer:offset(span.last) + 1 >= to then from:pause(span.topic, span.partition, true) end
     end
     must(output.flush())
     if core.caught_signal() then return 128 + core.caught_signal() end
@@ -94,8 +94,8 @@ end
 
 local function perform(from, given, store)
   local formatted = CatFormats.new(store, given)
-  if given.from then must(from:seek(given.from)) end
-  must(from:note_end())
+  if given.from then from:seek(given.from) end
+  from:note_end()
   local ends = cat_options.narrow(from, given, formatted and formatted.wanted or given.key)
   if given.follow then core.catch_signals() end
   return print_all(in_export_order(from, given), given, ends, formatted)
@@ -109,12 +109,11 @@ local function options_of(given)
   return { on_corrupt = given.skip_corrupt and tell or nil, isolation = given.uncommitted and "uncommitted" or nil }
 end
 
-local function over(from, message, code, given, store)
-  if not from then return nil, message, code end
-  local ok, status, why, what = pcall(errors.catch, perform, from, given, store)
-  from:close()
-  if not ok then error(status, 0) end
-  return status, why, what
+local function over(from, given, store)
+  local ok, result = pcall(perform, from, given, store)
+  errors.catch(from.close, from)
+  if not ok then error(result, 0) end
+  return result
 end
 
 -- Of a store's topic, or of one of its partitions.
@@ -136,12 +135,10 @@ function cat.execute(given)
     "but --partition is a directory", "usage" end
   local options = options_of(given)
   if not given.topic then
-    local from, message, code = source.of_partition(given.partition, options, sediment.open_partition)
-    return over(from, message, code, given)
+    return errors.catch(function() return over(source.of_partition(given.partition, options, sediment.open_partition), given) end)
   end
   return stores.with(given, { readonly = true }, function(store)
-    local from, message, code = source_of(store, given, options)
-    return over(from, message, code, given, store)
+    return errors.catch(function() return over(source_of(store, given, options), given, store) end)
   end)
 end
 

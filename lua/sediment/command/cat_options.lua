@@ -98,13 +98,13 @@ end
 function cat_options.narrow(source, given, key)
   local ends = {}
   if not given.to and not given.last then return ends end
-  for topic, partitions in pairs(must(source:positions())) do
+  for topic, partitions in pairs(source:positions()) do
     for p, position in pairs(partitions) do
       local log, number = source:log(topic, p)
       local to, log_end = resolve(log, number, given.to or "latest"), must(log:latest(number))
       if given.last then
         local start = start_of_last(log, number, position, math.min(to, log_end), given, key)
-        must(source:seek_partition(topic, p, start))
+        source:seek_partition(topic, p, start)
       end
       if given.to or not given.follow then
         ends[p] = given.follow and to or math.min(to, log_end)

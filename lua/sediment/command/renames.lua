@@ -4,9 +4,10 @@
 local check = require "sediment.base.check"
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
+local internal_topics = require "sediment.job.internal_topics"
+local job_topic = require "sediment.metadata.job_topic"
 local membership = require "sediment.local.group"
 local offsets = require "sediment.local.offsets"
-local records = require "sediment.job.records"
 local text = require "sediment.command.text"
 
 local renames = {}
@@ -80,8 +81,10 @@ local function open_local(store, group, value)
 end
 
 local function open_cluster(store, group, value)
-  local topic, scripts = records.read(store, PREFIX)
-  return scripts, function() records.write(store, topic, PREFIX .. group, value) end
+  local topic = internal_topics.open_job_topic(store)
+  return job_topic.read(topic, PREFIX), function()
+    must(topic:append(PREFIX .. group, value, { partition = 0, sync = true }))
+  end
 end
 
 local function reject_rename(store, scripts, digest)

@@ -8,6 +8,7 @@ local sediment = require "sediment"
 local core = require "sediment.core"
 local arguments = require "sediment.command.arguments"
 local impact = require "sediment.command.impact"
+local errors = require "sediment.base.errors"
 local job_script = require "sediment.job.script"
 local output = require "sediment.command.output"
 local notices = require "sediment.command.notices"
@@ -119,7 +120,7 @@ local function perform(self, given)
     core.remedy("resync", " (resync)") -- The run rebuilds its state, or says what to do instead.
   end
   if self.script.exactly_once and self.script.checkpoint then core.retain_freed_memory() end
-  local report, message, code = loop.run(self.script, {
+  local report, message, code = errors.catch(loop.run, self.script, {
     store = self.store, partition = given.partition, open_partition = sediment.open_partition, group = group,
     from = given.from, follow = given.follow, keep_state = given.keep_state, state_dir = given.state_dir,
   }, host_of(self, given))

@@ -5,6 +5,7 @@
 -- A letter that is too large would block the job for good. Its error message is shortened first,
 -- then the topic's limits are raised; the record itself is truncated only as a last resort.
 local dead_letter = require "sediment.metadata.dead_letter"
+local errors = require "sediment.base.errors"
 local raise_limits = require "sediment.topic.size_limits"
 local record_size = require "sediment.topic.record_size"
 local unicode = require "sediment.base.unicode"
@@ -66,7 +67,7 @@ end
 
 ---@param record table as consumer:poll returns it
 ---@param message string the script's error
----@return true? ok, string? message, string? code
+---@return true
 function Queue:append(record, message)
   local extra = { self.keeps_time and dead_letter.timestamp(record) or nil }
   local function compose(text, minimal) return dead_letter.compose(record, text, minimal, extra) end
@@ -79,7 +80,7 @@ function Queue:append(record, message)
   if code == "too_large" then
     sent, why, code = self:send(compose(unicode.abbreviate(message, FIELD_MAX), true))
   end
-  if not sent then return nil, why, code end
+  if not sent then errors.fail(code, why) end
   if sent.truncated then
     self.notify(("warning: the dead letter of %s-%d@%.0f is truncated (%s)"):format(
       record.topic, record.partition, record.offset, sent.truncated))
@@ -89,13 +90,9 @@ function Queue:append(record, message)
 end
 
 --- Makes the letters durable, so that no commit survives a power failure without them.
----@return true? ok, string? message, string? code
 function Queue:flush()
-  if not self.unflushed then return true end
-  local done, why, code = self.topic:flush()
-  if not done then return nil, why, code end
+  if self.unflushed then errors.must(self.topic:flush()) end
   self.unflushed = false
-  return true
 end
 
 --- Opens the queue. A missing topic is created with the store's defaults.
@@ -103,10 +100,9 @@ end
 ---@param name string
 ---@param notify fun(message: string)
 ---@param keeps_time? boolean a header has each record's timestamp
----@return sediment.dead_letters? queue, string? message, string? code
+---@return sediment.dead_letters
 function dead_letters.open(store, name, notify, keeps_time)
-  local topic, why, code = store:topic(name, {})
-  if not topic then return nil, why, code end
+  local topic = errors.must(store:topic(name, {}))
   return setmetatable({ topic = topic, name = name, notify = notify, keeps_time = keeps_time }, Queue)
 end
 

@@ -1,23 +1,27 @@
 -- The topics that a job creates for itself, on either backend.
 local check = require "sediment.base.check"
 local dead_letters = require "sediment.job.dead_letters"
+local errors = require "sediment.base.errors"
+local job_topic = require "sediment.metadata.job_topic"
 local tasks = require "sediment.scheduler.tasks"
+
+local must = errors.must
 
 local internal_topics = {}
 
 local function cluster() return require "sediment.kafka.internal_topics" end
 
---- As store:topic with a config.
+--- Opens __sediment_jobs, and creates it if it is missing.
 ---@param store any
----@param name string
----@param config table
----@return any, string?, string?
-function internal_topics.define(store, name, config)
-  if check.is_local_store(store) then return tasks.define_topic(store, name, config) end
-  return cluster().define(store, name, config)
+---@return sediment.topic
+function internal_topics.open_job_topic(store)
+  local topic = store:topic(job_topic.NAME)
+  if topic then return topic end
+  local define = check.is_local_store(store) and tasks.define_topic or cluster().define
+  return must(define(store, job_topic.NAME, job_topic.CONFIG))
 end
 
---- As store:kv.
+--- As store:kv, whose results the script gets.
 ---@param store any
 ---@param name string
 ---@param options? sediment.kv_options
@@ -27,17 +31,12 @@ function internal_topics.kv(store, name, options)
   return cluster().kv(store, name, options)
 end
 
---- As dead_letters.open.
 ---@param run sediment.job.run
 ---@param name string
----@return sediment.dead_letters?, string?, string?
+---@return sediment.dead_letters
 function internal_topics.dead_letters(run, name)
-  if not check.is_local_store(run.options.store) then
-    local topic, message, code = cluster().define(run.options.store, name, {})
-    if not topic then return nil, message, code end
-  end
-  local store = run.committer.script_store
-  return dead_letters.open(store, name, run.host.notify, run.script.exactly_once)
+  if run.is_cluster then must(cluster().define(run.options.store, name, {})) end
+  return dead_letters.open(run.script_store, name, run.notify, run.script.exactly_once)
 end
 
 return internal_topics

@@ -5,16 +5,17 @@ local runner = require "sediment.job.runner"
 
 local loop = {}
 
-local must, catch = errors.must, errors.catch
+local catch = errors.catch
 
 local RESTART = "restart" -- the code of a transient failure that only a new run gets past
+
+local function fail_by_signal() errors.fail("signal", "ended by a signal") end
 
 -- Without commits a new run would repeat all records, and without its first one it would lose the
 -- option `from`.
 local function can_restart(run)
-  local options = run.options
-  if not options.group then return false end
-  return not run.committer.from or run.committed.records > 0
+  if not run.options.group then return false end
+  return not run.from or run.committed.records > 0
 end
 
 local function recover(run, message, code)
@@ -26,10 +27,11 @@ local function recover(run, message, code)
   if not continues then errors.fail(RESTART, message) end
 end
 
+-- Returns whether the run continues.
 local function step(run)
   local host = run.host
-  local continues, message, code = run:step()
-  if not host.retry then return must(continues, message, code) end
+  if not host.retry then return run:step() end
+  local continues, message, code = catch(run.step, run)
   if message then
     recover(run, message, code)
   elseif not run.recovers_at then
@@ -38,50 +40,51 @@ local function step(run)
   end
   if not host.should_stop() then return true end
   run:abandon()
-  return errors.fail("signal", "ended by a signal")
+  fail_by_signal()
 end
 
 local function to_end(run)
-  repeat until not step(run) and not must(run:finish())
-  return true
+  repeat
+    while step(run) do end
+    local must_begin_again = run:finish()
+  until not must_begin_again
 end
 
----@return sediment.job.run?, string?, string?
 local function open(script, options, host)
   if not host.retry then return runner.open(script, options, host) end
   while not host.should_stop() do
     host.forget_appends()
-    local run, message, code = runner.open(script, options, host)
-    if run or not host.will_retry(message) then return run, message, code end
+    local run, message, code = catch(runner.open, script, options, host)
+    if run then return run end
+    if not host.will_retry(message) then errors.fail(code, message) end
     host.sleep(host.retry:fail(message, code))
   end
-  return nil, "ended by a signal", "signal"
+  fail_by_signal()
 end
 
 local function reopen(script, failed)
   local options = check.copy_with(failed.options, "counts", failed.committed)
   options.from = nil
-  local run, message, code = open(script, options, failed.host)
-  if run then run.recovers_at = failed.counts.records end
-  return run, message, code
+  local run = open(script, options, failed.host)
+  run.recovers_at = failed.counts.records
+  return run
 end
 
 --- Runs a job to the end of its topics, or until the host stops it.
 ---@param script table
 ---@param options sediment.job.options
 ---@param host sediment.job.host
----@return table? counts, string? message, string? code
+---@return sediment.job.counts
 function loop.run(script, options, host)
-  local run, message, code = open(script, options, host)
-  while run do
-    local done
-    done, message, code = run:close_unless_done(pcall(catch, to_end, run))
-    if done then done, message, code = run:close() end
-    if done then return run.committed end
-    if code ~= RESTART then break end
-    run, message, code = reopen(script, run)
+  local run = open(script, options, host)
+  while true do
+    local _, message, code = catch(run.call_or_close, run, to_end)
+    if not message then break end
+    if code ~= RESTART then errors.fail(code, message) end
+    run = reopen(script, run)
   end
-  return nil, message, code
+  run:close()
+  return run.committed
 end
 
 return loop

@@ -37,14 +37,70 @@ function script.handler(chunk)
   end
 end
 
---- Returns true and the function's result, or nil, message, "script" if it raises an error.
+--- Calls a function of the script. Returns the message of its error, or nil if it has returned.
 ---@param self table
 ---@param f function
----@return true?, any, string?
-function Script.call(self, f, ...)
-  local ok, result = xpcall(f, self.handler, ...)
-  if ok then return true, result end
-  return nil, result, "script"
+---@return string?
+function Script.try(self, f, ...)
+  local ok, message = xpcall(f, self.handler, ...)
+  if not ok then return message end
+end
+
+-- ---- states ----
+
+--- Whether a state has nothing but empty tables.
+---@param state table
+---@return boolean
+function script.is_empty_state(state)
+  for _, value in next, state do
+    if type(value) ~= "table" or next(value) ~= nil then return false end
+  end
+  return true
+end
+
+local function check_key(self, key)
+  if type(key) == "string" or type(key) == "number" and key == key then return end
+  local got = key ~= key and "nan" or type(key)
+  error(("%s: key: a string or a number expected, got %s"):format(self.chunk, got), 0)
+end
+
+--- Returns the function to call for each record. With a `key` function, it selects the key's state.
+---@param self table
+---@param states table by key; may hold states that a checkpoint has restored
+---@param store? sediment.store
+---@param fields? sediment.checkpoint.fields
+---@return fun(record: table, state: table)
+---@return fun()? upgrade gives all restored states the fields that an edited `init` adds
+function script.per_key(self, states, store, fields)
+  local key_of, init, on_record = self.key, self.init, self.on_record
+  if not key_of then return on_record end
+  local initialized = states
+  if init and next(states) then initialized = {} end
+
+  -- A restored key gets its `init` too, since that is the script's only access to the store.
+  local function first_use(key)
+    check_key(self, key)
+    local state = {}
+    if init then init(state, store, key) end
+    if fields then fields:restore_key(key, state, states[key]) end
+    state = states[key] or state
+    states[key], initialized[key] = state, state
+    return state
+  end
+
+  -- `on_done` also sees the keys that get no record. `init` may have side effects, so one key
+  -- decides whether it is called for the others.
+  local function upgrade()
+    for key in pairs(states) do
+      if not initialized[key] then first_use(key) end
+      if not (fields and fields.grew) then return end
+    end
+  end
+
+  return function(record)
+    local key = key_of(record)
+    if key ~= nil then on_record(record, initialized[key] or first_use(key)) end
+  end, upgrade
 end
 
 -- ---- definitions ----

@@ -1,93 +1,168 @@
--- The metadata with which an exactly-once job commits its offsets. It outlives the checkpoint, so
--- it has what a run needs to decide whether it can do without that.
+-- The metadata with which an exactly-once job commits its offsets, and the record that a job with
+-- tables keeps in __sediment_jobs. Both are lists of words, which docs/format.md specifies.
 local job_commit = {}
 
 --- What `groups --seek` leaves instead: the offset no longer says how far the output goes.
 job_commit.MOVED = "moved job"
 
+--- A checkpoint's commits have the first two groups. A job with tables has the first and the third
+--- in its record, and the fourth in its commits.
 ---@class sediment.job.commit
----@field token string identifies the checkpoint
+---@field token? string identifies the checkpoint, or is "none"; a record has none
 ---@field ticked? boolean `on_tick` has written since the state began
 ---@field done? boolean the output of `on_done` is committed, and nothing has happened since
 ---@field feedback? boolean the job has read a topic that it writes
 ---@field tracked? boolean `feedback` covers the state's whole life; 0.3.0 did not record it
----@field erased? boolean `erase` has removed the checkpoint, whose state held an erased key
----@field pruned? boolean `erase` has removed input records, whose keys it did not find in the state
 ---@field altered? boolean `on_tick` or `on_done` has changed the state
 ---@field flushed? boolean `on_commit` or `on_done` has written
+---@field outputs? string the output topics
+---@field own? string those that have some of the state, with their marks
+---
+---@field erased? boolean `erase` has removed the checkpoint, whose state held an erased key
+---@field pruned? boolean `erase` has removed input records, whose keys it did not find in the state
 ---@field wrote? boolean `on_record` has written since the state began
 ---@field silent? boolean it has not; releases before 0.5.0 recorded neither
 ---@field script? string the fingerprint of the script's schema and other settings
 ---@field state? string that of the state
----@field outputs? string the output topics with commas
----@field own? string those that it also reads, with their marks (see job/own_topics.lua)
 ---@field first? integer the state is not empty, and counts the partition's records from here on
----@field start? integer the same for a state that is empty
+---@field start? integer the same for a state that is empty, or in tables
 ---@field floor? integer a purge floor past the offset, of tombstones whose keys the job never read
----@field serial? integer numbers the commits of a job without a checkpoint, which has these too:
----@field epoch? integer the serial with which it last started again
+---
+---@field inputs? string the input topics, with their numbers of partitions
+---@field epoch? integer the serial with which the job last started again
 ---@field schema? string a digest of the script's
 ---@field resetting? boolean its tables have yet to be cleared
 ---@field incomplete? boolean they were kept although the log could not rebuild them
----@field time? integer it has read all that was appended before this Unix time
----@field partitions? integer how many of the topic's have a commit
----@field id? string the topic's id in hexadecimal, in a local store
----@field witness? string the offset and the digest of a record, on a cluster
+---
+---@field serial? integer numbers the commits; a record has that of the commit that wrote it
+---@field record? integer the serial of the job's record
+---@field time? integer the job has read all that was appended before this Unix time
+---@field at? string the partition's position (topic/position.lua)
+---
+---@field partitions? integer with the next two, see job/commit/old_encodings.lua
+---@field id? string
+---@field witness? string
 
 local FLAGS = {
   "ticked", "done", "feedback", "tracked", "erased", "pruned", "altered", "flushed", "resetting",
   "incomplete", "wrote", "silent",
 }
-local TEXTS = { "script", "state", "outputs", "own", "schema", "id", "witness" }
-local OFFSETS = { "first", "start", "floor", "serial", "epoch", "time", "partitions" }
+local NUMBERS = { "first", "start", "floor", "serial", "record", "epoch", "time", "partitions" }
+local TEXTS = { "script", "state", "inputs", "outputs", "own", "schema", "at", "id", "witness" }
+
+local TYPES = {}
+for kind, names in pairs { flag = FLAGS, number = NUMBERS, text = TEXTS } do
+  for _, name in ipairs(names) do TYPES[name] = kind end
+end
+
+-- A broker accepts 4,096 bytes of metadata. A checkpoint and a record have the whole lists.
+local ROOM = { outputs = 1000, own = 2000 }
+
+-- ---- words ----
+
+local function parse_words(text, fields)
+  for name, value in text:gmatch " (%l+)=?(%S*)" do
+    local kind = TYPES[name]
+    if kind == "flag" then fields[name] = true end
+    if kind == "number" then fields[name] = tonumber(value:match "^%d+" or "") end
+    if kind == "text" and value ~= "" then fields[name] = value end
+  end
+  return fields
+end
+
+local function format_words(head, fields, room)
+  local words = { head }
+  for _, name in ipairs(FLAGS) do
+    if fields[name] then words[#words + 1] = name end
+  end
+  for _, name in ipairs(NUMBERS) do
+    if fields[name] then words[#words + 1] = ("%s=%.0f"):format(name, fields[name]) end
+  end
+  for _, name in ipairs(TEXTS) do
+    local text = fields[name]
+    local is_too_long = text and #text > (room[name] or math.huge)
+    if is_too_long then text = text:sub(1, room[name] + 1):match "^(.*)," end
+    if text then words[#words + 1] = name .. "=" .. text end
+  end
+  return table.concat(words, " ")
+end
 
 ---@param metadata? string
 ---@return sediment.job.commit? commit nil unless an exactly-once job has made it
 function job_commit.parse(metadata)
   local token, rest = (metadata or ""):match "^checkpoint (%w+)(.*)$"
-  if not token then return nil end
-  local commit = { token = token }
-  for _, name in ipairs(OFFSETS) do
-    commit[name] = tonumber(rest:match(" " .. name .. "=(%d+)") or "")
-  end
-  for _, flag in ipairs(FLAGS) do commit[flag] = rest:find(" " .. flag) ~= nil end
-  for _, name in ipairs(TEXTS) do commit[name] = rest:match(" " .. name .. "=(%S+)") end
-  return commit
+  return token and parse_words(rest, { token = token })
 end
 
 ---@param commit sediment.job.commit
 ---@return string
 function job_commit.format(commit)
-  local words = { "checkpoint", commit.token }
-  for _, flag in ipairs(FLAGS) do words[#words + 1] = commit[flag] and flag or nil end
-  for _, name in ipairs(OFFSETS) do
-    words[#words + 1] = commit[name] and ("%s=%.0f"):format(name, commit[name])
-  end
-  for _, name in ipairs(TEXTS) do
-    words[#words + 1] = commit[name] and name .. "=" .. commit[name]
-  end
-  return table.concat(words, " ")
+  return format_words("checkpoint " .. commit.token, commit, ROOM)
 end
+
+--- Whether a commit has room for all marks.
+---@param commit sediment.job.commit
+---@return boolean
+function job_commit.has_room(commit) return #(commit.own or "") <= ROOM.own end
+
+---@param value? string
+---@return sediment.job.commit?
+function job_commit.parse_record(value)
+  local rest = (value or ""):match "^tables 1( .*)$"
+  local record = rest and parse_words(rest, {})
+  return record and record.serial and record or nil
+end
+
+---@param record sediment.job.commit
+---@return string
+function job_commit.format_record(record) return format_words("tables 1", record, {}) end
 
 --- The metadata with which `groups --seek` replaces a commit's.
 ---@param metadata? string
 ---@return string?
 function job_commit.moved(metadata)
-  return (metadata == job_commit.MOVED or job_commit.parse(metadata)) and job_commit.MOVED or nil
+  if metadata == job_commit.MOVED or job_commit.parse(metadata) then return job_commit.MOVED end
 end
 
---- Whether one of a group's commits belongs to the checkpoint with that token.
----@param commits table<string, table<integer, { metadata: string? }>>
----@param token? string
----@return boolean
-function job_commit.has_token(commits, token)
-  for _, partitions in pairs(commits) do
-    for _, each in pairs(partitions) do
-      local commit = job_commit.parse(each.metadata)
-      if commit and commit.token == token then return true end
-    end
-  end
-  return false
+-- ---- lists of topics: NAME,NAME or NAME:VALUE,NAME:VALUE ----
+
+---@param map table<string, any>
+---@return string[] names
+function job_commit.sorted(map)
+  local names = {}
+  for name in pairs(map) do names[#names + 1] = name end
+  table.sort(names)
+  return names
+end
+
+---@param set table<string, true>
+---@return string?
+function job_commit.format_set(set)
+  return next(set) and table.concat(job_commit.sorted(set), ",")
+end
+
+---@param text? string
+---@return table<string, true>
+function job_commit.set_of(text)
+  local set = {}
+  for name in (text or ""):gmatch "[^,]+" do set[name] = true end
+  return set
+end
+
+---@param map table<string, string|integer>
+---@return string?
+function job_commit.format_map(map)
+  local items = job_commit.sorted(map)
+  for i, name in ipairs(items) do items[i] = name .. ":" .. map[name] end
+  return items[1] and table.concat(items, ",")
+end
+
+---@param text? string
+---@return table<string, string>
+function job_commit.map_of(text)
+  local map = {}
+  for name, value in (text or ""):gmatch "([^,:]+):([^,]+)" do map[name] = value end
+  return map
 end
 
 return job_commit

@@ -1,9 +1,24 @@
 -- The internal topic with what is known about jobs besides their offsets. docs/format.md has its
 -- records.
-return {
+local job_topic = {
   NAME = "__sediment_jobs",
   CONFIG = {
     cleanup_policy = "compact", partitions = 1, segment_bytes = 1024 * 1024,
     min_compaction_lag_ms = 0,
   },
+  RECORD = "job/", -- and the group: the key of the record of a job with tables
 }
+
+---@param topic sediment.topic
+---@param prefix? string
+---@return table<string, string> values by the rest of their key
+function job_topic.read(topic, prefix)
+  local values = {}
+  prefix = prefix or ""
+  for _, key, value in topic:records { partition = 0 } do
+    if key and key:sub(1, #prefix) == prefix then values[key:sub(#prefix + 1)] = value end
+  end
+  return values
+end
+
+return job_topic

@@ -38,7 +38,8 @@ function anchors.find(state)
     for _, anchor in ipairs(level) do
       local path = anchor.path
       roots[#roots + 1] = anchor.table
-      paths[#paths + 1] = #path == 1 and type(path[1]) == "string" and path[1] or path
+      local is_field = #path == 1 and type(path[1]) == "string"
+      paths[#paths + 1] = is_field and path[1] or path
     end
     level = children_of(level, seen, limit - #paths)
   end
@@ -61,8 +62,8 @@ function anchors.emptied(state, paths)
   local roots, used = { state }, { [state] = true }
   for i, path in ipairs(paths) do
     local found = anchors.at(state, type(path) == "table" and path or { path })
-    roots[i + 1] = found and not used[found] and found or {}
-    used[roots[i + 1]] = true
+    if not found or used[found] then found = {} end
+    roots[i + 1], used[found] = found, true
   end
   for _, root in ipairs(roots) do
     for key in next, root do root[key] = nil end

@@ -37,7 +37,8 @@ local function shape_of(state)
     unvisited[t] = nil
     for key, value in next, t do
       if IS_NAME[type(key)] then
-        shape[key] = unvisited[value] and is_small(value) and visit(value) or true
+        local is_nested = unvisited[value] and is_small(value)
+        shape[key] = is_nested and visit(value) or true
       end
     end
     return shape
@@ -55,7 +56,8 @@ local function has_shape(t, shape)
   end
   for key, nested in next, shape do
     local value = rawget(t, key)
-    if value == nil or nested ~= true and not has_shape(value, nested) then return false end
+    if value == nil then return false end
+    if nested ~= true and not has_shape(value, nested) then return false end
   end
   return true
 end
@@ -120,14 +122,19 @@ function Fields:restore(state, restore)
   add(self, state, list)
 end
 
+local function reused_shape(self, fresh, known)
+  if has_shape(fresh, known) then return known end
+  if has_shape(fresh, self.last) then return self.last end
+  return shape_of(fresh)
+end
+
 --- For a script with `key`, after each call of `init`.
 ---@param name string|number
 ---@param fresh table as `init` left it
 ---@param restored? table the key's saved state
 function Fields:restore_key(name, fresh, restored)
   local known = self.by_key[name] or self.common
-  local shape = has_shape(fresh, known) and known or has_shape(fresh, self.last) and self.last
-    or shape_of(fresh)
+  local shape = reused_shape(self, fresh, known)
   if self.common == nil then self.common = shape end
   self.last, self.by_key[name] = shape, shape ~= self.common and shape or nil
   if restored and shape ~= known then

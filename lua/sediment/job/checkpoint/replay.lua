@@ -1,11 +1,7 @@
 -- A replay rebuilds the state of an exactly-once job from the records before its group's offsets.
 -- It reads no other record, and its result is compared with the fingerprint in the group's commits.
--- Failures are raised as error objects.
-local errors = require "sediment.base.errors"
-local history = require "sediment.job.checkpoint.history"
-local inputs = require "sediment.job.input.partitions"
-
-local must = errors.must
+local partitions = require "sediment.job.input.partitions"
+local replay_rules = require "sediment.job.checkpoint.replay_rules"
 
 local DIFFERS = "a replay of its input has not rebuilt the state of its last commit"
 local CAUSES = "the state may depend on a hook, the time, a table, a failed record, " ..
@@ -14,9 +10,10 @@ local ERASED = "the state held data of an erased key, and the output may still h
 local ALTERED = "on_tick or on_done has changed the state, which a replay does not repeat"
 
 ---@class sediment.job.replay
----@field run sediment.job.once
+---@field run sediment.job.run
+---@field checkpoint sediment.checkpoint
 ---@field ends table<string, table<integer, integer>> the offsets to replay up to
----@field unread sediment.checkpoint.input[]
+---@field unread sediment.job.partition[]
 ---@field commit? sediment.job.commit
 ---@field is_mixed? boolean the partitions were last committed at different times
 ---@field missed? sediment.job.missed tombstones, whose keys the last commit's state still had
@@ -24,35 +21,35 @@ local ALTERED = "on_tick or on_done has changed the state, which a replay does n
 local Replay = {}
 Replay.__index = Replay
 
----@param run sediment.job.once
+---@param checkpoint sediment.checkpoint
 ---@return sediment.job.replay
-function Replay.new(run)
-  local ends = {}
+function Replay.new(checkpoint)
+  local run, ends = checkpoint.run, {}
   for _, topic in ipairs(run.script.reads) do ends[topic] = {} end
-  return setmetatable({ run = run, ends = ends, unread = {} }, Replay)
+  return setmetatable({ run = run, checkpoint = checkpoint, ends = ends, unread = {} }, Replay)
 end
 
 --- Adds a partition. Raises if its commit rules out a replay.
----@param input sediment.checkpoint.input
+---@param input sediment.job.partition
 ---@param commit sediment.job.commit
 ---@param offset integer
 ---@param saved? table the restored checkpoint's metadata
 function Replay:add(input, commit, offset, saved)
   local run, topic, p = self.run, input.topic, input.partition
-  local position, first = run:position(topic, p), commit.first or commit.start or 0
-  history.require_replay(commit)
-  self.is_mixed = self.is_mixed or self.commit and self.commit.token ~= commit.token
+  local at, first = run.positions:at(topic, p), commit.first or commit.start or 0
+  replay_rules.check_commit(commit)
+  if self.commit and self.commit.token ~= commit.token then self.is_mixed = true end
   self.commit = commit
   if commit.altered and commit.flushed then self.doubt = ALTERED end
   if offset > input.log_end then return end
   if not saved and commit.first and first < offset then
-    self.doubt = inputs.loss(input, first, run.script.rebuild == false) or self.doubt
+    self.doubt = partitions.loss(input, first, run.script.rebuild == false) or self.doubt
   end
-  if not saved and first > position.offset then
-    position.offset, position.first = first, first
-    must(run.source:seek_partition(topic, p, first))
+  if not saved and first > at.offset then
+    at.offset, at.first = first, first
+    run.source:seek_partition(topic, p, first)
   end
-  if position.offset >= offset then return end
+  if at.offset >= offset then return end
   self.ends[topic][p], self.unread[#self.unread + 1] = offset, input
 end
 
@@ -66,8 +63,9 @@ local function trim(self, spans)
       span.last = span.last - 1
     end
     if span.last < last and not rewound[name] then
-      rewound[name] = must(source:pause(topic, p, true))
-      must(source:seek_partition(topic, p, source.buffer:offset(span.last + 1)))
+      rewound[name] = true
+      source:pause(topic, p, true)
+      source:seek_partition(topic, p, source.buffer:offset(span.last + 1))
     end
     if span.last >= span.first then kept[#kept + 1] = span end
   end
@@ -78,15 +76,15 @@ end
 ---@return table[] spans none at the end
 function Replay:read(max)
   local source, kept = self.run.source, {}
-  if source.is_merged then return must(source:read_before(self.ends, max)) end
+  if source.is_merged then return source:read_before(self.ends, max) end
   while self.unread[1] and not kept[1] do
     local input = self.unread[1]
-    must(source:pause(input.topic, input.partition, false))
-    local spans = must(source:read(max, 0))
+    source:pause(input.topic, input.partition, false)
+    local spans = source:read(max, 0)
     local rewound
     kept, rewound = trim(self, spans)
     if not spans[1] or rewound[input.name] then
-      must(source:pause(input.topic, input.partition, true))
+      source:pause(input.topic, input.partition, true)
       table.remove(self.unread, 1)
     end
   end
@@ -97,15 +95,16 @@ end
 ---@return boolean
 function Replay:is_comparable()
   if self.is_mixed or self.missed then return false end
-  return self.commit.script == self.run.identity
+  return self.commit.script == self.checkpoint.identity
 end
 
 --- Returns why the rebuilt state is not that of one uninterrupted run, or nil.
 ---@param is_empty boolean
 ---@return string?
 function Replay:objection(is_empty)
-  local commit, state = assert(self.commit), self.run:fingerprint()
-  if state == commit.state or is_empty and not commit.first then return nil end
+  local commit, state = assert(self.commit), self.checkpoint:fingerprint()
+  if state == commit.state then return nil end
+  if is_empty and not commit.first then return nil end
   local cause = self.doubt
   if not cause and self:is_comparable() then cause = commit.pruned and ERASED or CAUSES end
   return cause and DIFFERS .. ": " .. cause

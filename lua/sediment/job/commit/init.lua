@@ -1,124 +1,252 @@
--- A committer records how far a job has come. This one commits a consumer group's offsets, if the
--- source has a group. checkpoint/ extends it to save the state too, and once.lua the output.
--- Failures are raised as error objects.
+-- Records how far a job has come. A run is given only the parts that its kind of job needs:
+--
+--   run.positions   where it is: group_positions.lua, or with a state positions.lua
+--   run.output      with `exactly_once`: the outbox and its transaction (job/output)
+--   run.storage     what saves the positions with the state: a checkpoint (job/checkpoint), which
+--                   is also `run.checkpoint`, or else the job's tables (table_job.lua)
+local lazy = require "sediment.base.lazy"
+
+local Checkpoint = lazy.require "sediment.job.checkpoint"
+local Group = require "sediment.job.commit.group"
+local GroupPositions = require "sediment.job.commit.group_positions"
+local Output = require "sediment.job.output"
+local Positions = require "sediment.job.commit.positions"
+local TableJob = require "sediment.job.commit.table_job"
+local disk = require "sediment.job.disk"
 local errors = require "sediment.base.errors"
-local keyed = require "sediment.job.keyed"
+local job_script = require "sediment.job.script"
 
-local must = errors.must
+local committer = {}
 
----@class sediment.job.committer
----@field script table
----@field source table
----@field options sediment.job.options
----@field host sediment.job.host
----@field from any where to start instead of resuming
----@field script_store any the store that the script is given
----@field saves_state? boolean so a commit must not follow a failed call, or `on_done`
----@field undoes_records? boolean a failed record leaves no trace, so a commit may follow it
----@field resumes_from? string what the next run resumes from, for messages
----@field outbox? sediment.job.outbox
----@field windows? sediment.window.set
----@field holds_output? boolean until the commit
----@field replay? sediment.job.replay the state is being rebuilt, until `end_replay` is called
----@field resetting? boolean the state has started again, and `on_reset` has yet to be committed
-local Committer = {}
-Committer.__index = Committer
+local RENEW_MS = 15000 -- A broker's offsets.retention.minutes is at least 1.
 
----@param class table this class, or one that extends it
----@param script table
----@param source table
----@param options sediment.job.options
----@param host sediment.job.host
----@return sediment.job.committer
-function Committer.new(class, script, source, options, host)
-  return setmetatable({
-    script = script, source = source, options = options, host = host,
-    script_store = options.script_store or options.store,
-    from = options.from ~= "committed" and options.from or nil,
-  }, class)
-end
+--- What an earlier run has left.
+---@class sediment.job.saved
+---@field positions sediment.job.position_map
+---@field caught_up integer it had read all that was appended before this Unix time, in seconds
+---@field incomplete_log? boolean the state was kept although the log could not rebuild it
+---@field resetting? boolean it had started again, and not yet committed `on_reset`
+---@field history? sediment.job.history
+---@field own? sediment.job.marks
 
---- Call `close` even if this fails. Like Kafka's tools, it does not move a group that is in use.
-function Committer:open()
-  local backend = self.source.consumer and self.source.consumer.backend or {}
-  function backend.on_missed(reason)
-    if self.options.keep_state then self.host.notify("warning: " .. reason .. "; continuing") end
-    return self.options.keep_state
+---@class sediment.job.storage
+---@field file? any holds the job's lock
+---@field resumes_from string for messages
+---@field lock fun(self)
+---@field new_state fun(self): table for `init`
+---@field load fun(self): sediment.job.saved?, string? none to start again; what has changed
+---@field resume fun(self, saved: sediment.job.saved?) is called once the source is positioned
+---@field may_commit fun(self): boolean whether a commit that is due is affordable now
+---@field commit fun(self, marks: sediment.job.marks) makes the transaction of an exactly-once job
+---@field renew fun(self) commits the group's offsets again, unchanged
+---@field close fun(self)
+
+--- Call `close` even if this fails.
+---@param run sediment.job.run
+function committer.open(run)
+  local script = run.script
+  if not (script.checkpoint or script.exactly_once) then
+    run.positions = GroupPositions.open(run)
+    return
   end
-  if self.from == nil then return end
-  local group = self.source.group
-  local known = group and must(self.options.store:group(group))
-  if known and (known.members ~= 1 or known.members_estimated) then
-    errors.fail("busy", "group '%s' has other members; stop them before using --from", group)
+  run.positions = Positions.new(run)
+  if script.exactly_once then
+    run.output = Output.new(run)
+    run.script_store = run.output.store
   end
-  must(self.source:seek(self.from))
-  if known then self.host.on_moved(group, known.offsets) end
+  if script.checkpoint then run.checkpoint = Checkpoint.new(run) end
+  run.storage = run.checkpoint or TableJob.new(run)
+  run.storage:lock()
+  if run.options.store then run.group = Group.open(run) end
 end
 
---- The state that `init` is given.
----@return table
-function Committer.new_state(_) return {} end
-
---- Positions the source, and returns the function to call for each record.
----@param state table as the script's `init` left it
----@return function
-function Committer:begin(state)
-  must(self.source:note_end())
-  return (keyed(self.script, state, self.script_store))
+---@param run sediment.job.run
+function committer.close(run)
+  if run.output then run.output.outbox:close() end
+  if run.group then run.group:close() end
+  if run.storage then run.storage:close() end
 end
 
+-- ---- starting ----
+
+local function must_reset(run, saved, reason)
+  if not (run.script.on_reset or run.windows) then return false end
+  if saved then return saved.resetting end -- The last run may have been killed in on_reset.
+  if run.script.on_reset then return reason ~= nil end
+  return run.from ~= nil -- Without on_reset, only `from` empties the windows.
+end
+
+local function outcome_of(script, saved)
+  if saved then return "keeping the state" end
+  if script.checkpoint or script.on_reset then return "starting again from an empty state" end
+  return "keeping its tables"
+end
+
+local function record_handler(run)
+  local output, checkpoint, script = run.output, run.checkpoint, run.script
+  if not checkpoint then return output:wrap_on_record(script.on_record) end
+  if not output then return checkpoint:record_handler(script) end
+  return output:wrap_on_record(checkpoint:record_handler(output:wrap_init(script, run.state)))
+end
+
+--- Call it after `init`. Restores the state and positions the source.
+---@param run sediment.job.run
+---@return function on_record
+function committer.begin(run)
+  local storage = run.storage
+  if not storage then
+    run.source:note_end()
+    return (job_script.per_key(run.script, run.state, run.script_store))
+  end
+  if run.output then run.output:begin() end
+  run.positions:inspect_inputs()
+  run.unsaved, run.replay = false, nil
+  local saved, reason = storage:load()
+  run.resetting = must_reset(run, saved, reason) or nil
+  if reason then run.unsaved = true end
+  local must_save_now = run.unsaved
+  run.positions:resume(saved)
+  storage:resume(saved)
+  if run.source.is_merged then run.source:note_end() end
+  if reason then run.notify(reason .. "; " .. outcome_of(run.script, saved)) end
+  local on_record = record_handler(run)
+  if must_save_now then committer.commit(run) end
+  run.from = nil
+  return on_record
+end
+
+--- Is called after a failure. Returns whether the run can begin again.
+---@param run sediment.job.run
+---@param message string
+---@param code string
+---@return boolean
+function committer.recover(run, message, code)
+  if not run.storage then return false end
+  if run.output then
+    local can_split, lost_topic = run.output:recover(code)
+    if can_split then return true end
+    if lost_topic then message, code = lost_topic, "resync" end
+  end
+  run.interruption = message
+  return code == "resync"
+end
+
+-- ---- reading ----
+
+--- As the source's `read`.
+---@param run sediment.job.run
 ---@param max integer
 ---@param timeout_ms integer
 ---@return table[] spans
-function Committer:read(max, timeout_ms) return must(self.source:read(max, timeout_ms)) end
-
---- Whether a run that does not follow has read enough, although its last read returned records.
----@return boolean
-function Committer:is_at_end() return must(self.source:is_done()) end
-
----@param topic string
----@param p integer
----@return integer?
-function Committer:committed(topic, p) return self.source:committed(topic, p) end
-
----@param handled? table<string, table<integer, integer>> the offsets that moved since the last
---- commit; by default, everything that was read has been handled
-function Committer:commit(handled)
-  local done, message, code = self.source:commit(handled)
-  must(done, message and "the commit failed: " .. message, code)
+function committer.read(run, max, timeout_ms)
+  if not run.storage then return run.source:read(max, timeout_ms) end
+  local spans = run.replay and run.replay:read(max) or run.positions:read(max, timeout_ms)
+  if spans[1] then run.unsaved = true end
+  run.positions:note_read(spans)
+  if not run.checkpoint then run.storage:before_batch(spans) end
+  return spans
 end
 
-local function call(_, hook) hook() end
-local function yes(_) return true end
-local function no(_) return false end
+-- ---- hooks ----
 
---- Each of these is given a function that calls `on_commit`, `on_tick`, `on_reset` or `on_done`.
----@type fun(self, hook: function)
-Committer.flush = call
----@type fun(self, hook: function)
-Committer.tick = call
----@type fun(self, hook: function)
-Committer.reset = call
----@type fun(self, hook: function, is_interrupted: boolean)
-Committer.finish = call
+--- Each of the next three is given a function that calls the script's hook. Ticks wait for the end
+--- of a replay.
+---@param run sediment.job.run
+---@param hook function
+function committer.tick(run, hook)
+  if run.replay then return end
+  local function call()
+    if run.output then return run.output:tick(hook) end
+    hook()
+  end
+  if run.checkpoint then return run.checkpoint:tick(call) end
+  call()
+end
 
---- Whether a commit that is due is affordable now.
-Committer.may_commit = yes
---- Whether a commit cannot wait.
-Committer.must_commit = no
---- Whether there is output that only a commit makes visible.
-Committer.has_output = no
---- Is called when the function from `begin` has raised. Returns whether the record has failed.
-Committer.undo_record = yes
---- Is called when the script may have changed its state.
-Committer.touch = no
---- Is called before a commit, to run the callbacks of the script's appends.
-Committer.deliver = no
---- Is called regularly while a job follows its topics.
-Committer.keep_alive = no
---- Is called after a failure. Returns whether the run can begin again.
----@type fun(self, message: string?, code: string?): boolean
-Committer.recover = no
-Committer.close = no
+--- The last commit already says that the job has started again, so a run that is killed in
+--- `on_reset` calls it once more.
+---@param run sediment.job.run
+---@param hook function
+function committer.reset(run, hook)
+  if run.output then run.output:reset(hook) else hook() end
+  run.resetting, run.unsaved = nil, true
+end
 
-return Committer
+---@param run sediment.job.run
+---@param hook function
+---@param is_interrupted boolean
+function committer.finish(run, hook, is_interrupted)
+  if not run.output then return hook() end
+  local function call() return run.output:finish(hook, is_interrupted) end
+  if run.checkpoint then return run.checkpoint:finish(call) end
+  call()
+end
+
+-- ---- committing ----
+
+local function commit_output(run)
+  local output = run.output
+  local has_output = output:prepare_commit()
+  if not (has_output or run.unsaved) then return end
+  local marks = run.resetting and {} or output:check_state_topics(output.history)
+  if run.replay then return run.checkpoint:save_replay(marks) end
+  local needs_another = output.state_topics:needs_another_commit(marks)
+  run.storage:commit(marks)
+  output.state_topics:note_commit(marks)
+  run.unsaved = needs_another
+  if needs_another then commit_output(run) end
+end
+
+-- Whether a tick or a hook has left anything to save.
+local function has_other_changes(run)
+  if run.positions:is_saved_time_old() then return true end
+  return run.checkpoint ~= nil and run.checkpoint:has_changed()
+end
+
+local function commit_with_state(run, handled)
+  local began = run.now()
+  local offsets = handled or run.source:positions()
+  local has_moved = run.positions:advance(offsets)
+  run.positions:verify()
+  if run.is_touched and not run.unsaved then run.unsaved = has_moved or has_other_changes(run) end
+  if run.output then
+    run.unsaved = run.unsaved or has_moved
+    commit_output(run)
+  else
+    run.checkpoint:commit_offsets(offsets, has_moved, handled == nil)
+  end
+  run.is_touched = false
+  if run.checkpoint then run.checkpoint.budget:spend(began, run.now()) end
+end
+
+---@param run sediment.job.run
+---@param handled? sediment.job.offsets the offsets that have moved since the last commit; by
+--- default, everything that was read has been handled
+function committer.commit(run, handled)
+  if not run.storage then return run.positions:commit(handled) end
+  disk.call(run, commit_with_state, handled)
+end
+
+local function renew(run)
+  run.positions.recreation:include_idle()
+  run.positions:verify()
+  if run.checkpoint then return run.checkpoint:renew() end
+  run.storage:renew()
+  -- The commit also says since when the job has been caught up.
+  if run.is_touched or run.output:has_output() then return end
+  run.unsaved = true
+  commit_output(run)
+end
+
+--- A run with a state is no member of its group, so a broker expires the offsets that it does not
+--- commit. Call it regularly while the job follows its topics.
+---@param run sediment.job.run
+function committer.keep_alive(run)
+  if not (run.storage and run.is_cluster) or run.now() < run.renew_at then return end
+  local _, message, code = errors.catch(renew, run)
+  run.renew_at = run.now() + RENEW_MS
+  if code == "resync" or code == "fenced" and run.output then errors.fail(code, message) end
+  if message then run.notify("warning: cannot renew the group's offsets: " .. message) end
+end
+
+return committer

@@ -1,77 +1,180 @@
--- Records which topics a job without a checkpoint has read and written. Its offsets can expire, or
--- be deleted with its group or its input, and it must then not take the next run for its first.
--- Failures are raised as error objects.
+-- The record that a job with tables keeps about itself in __sediment_jobs: its schema, its topics,
+-- the marks of its tables and its flags. It outlives the group's offsets, so the job does not take
+-- a run after their loss for its first.
+--
+-- Each commit names the record by its serial. A job without access to the topic has the record's
+-- words in its commits instead, as release 0.4.0 had.
+local check = require "sediment.base.check"
 local errors = require "sediment.base.errors"
+local internal_topics = require "sediment.job.internal_topics"
+local job_commit = require "sediment.metadata.job_commit"
 local job_topic = require "sediment.metadata.job_topic"
-local output_warnings = require "sediment.job.output.warnings"
-local records = require "sediment.job.records"
+local old_encodings = require "sediment.job.commit.old_encodings"
 
-local must = errors.must
-
-local PREFIX = "topics/"
+local IS_DENIAL = { unauthorized = true, policy = true }
 local DENIED = "warning: without access to topic %s, the job cannot detect expired offsets: %s"
-local LOST = "its offsets in topic '%s' are gone, but its output topic '%s' has records; " ..
-  "the group was deleted or has expired, or that input was recreated"
+local TOO_MANY = "warning: without access to topic %s, a commit has no room to identify all of " ..
+  "the job's tables, so the next run may not notice if one was recreated"
 
----@class sediment.job.registration
----@field run sediment.job.stateless
+--- What one transaction saves.
+---@class sediment.job.record_update
+---@field words sediment.job.commit for the commit of each partition
+---@field value? string the new record
+---@field needs_all_partitions? boolean
+
+---@class sediment.job.record_keeper
+---@field run sediment.job.run
+---@field is_denied? boolean
 ---@field topic? sediment.topic
----@field text string the inputs and the outputs
-local Registration = {}
-Registration.__index = Registration
+---@field facts sediment.job.commit what the last commit knew; empty before the first
+---@field newest sediment.job.commit the newest of the group's commits, or an empty table
+---@field last_serial integer
+---@field is_missing boolean the commits name a record that is gone
+---@field inputs table<string, string> with their numbers of partitions
+---@field outputs table<string, true> with `inputs`, even if the group has no commits
+---@field serial? integer of the record
+---@field saved? string the facts that need not be saved again
+---@field old_key? string of a record of release 0.4.0, which the next one replaces
+---@field has_warned? boolean
+local JobRecord = {}
+JobRecord.__index = JobRecord
 
-local function if_permitted(self, f)
-  local _, message, code = errors.catch(f)
-  if not code then return end
-  if code ~= "unauthorized" and code ~= "policy" then errors.fail(code, message) end
-  self.topic = nil
+---@param run sediment.job.run
+---@return sediment.job.record_keeper
+function JobRecord.new(run) return setmetatable({ run = run }, JobRecord) end
+
+local function note_denial(self, message)
+  self.is_denied = true
   self.run.notify(DENIED:format(job_topic.NAME, message))
 end
 
----@param run sediment.job.stateless
----@return sediment.job.registration
-function Registration.open(run)
-  local self = { run = run, text = " " }
-  if_permitted(self, function()
-    local topic, texts = records.read(run.options.store, PREFIX)
-    self.topic, self.text = topic, texts[run.options.group] or " "
-  end)
-  return setmetatable(self, Registration)
-end
+-- ---- reading ----
 
----@param role "input"|"output"
----@param topic string
----@return boolean
-function Registration:has(role, topic)
-  local list = self.text:match(role == "input" and "^%S*" or "%S*$")
-  return ("," .. list .. ","):find("," .. topic .. ",", 1, true) ~= nil
-end
-
---- Returns why the job would repeat its output if it read a topic from its start, or nil.
----@param input string a topic in which the group lacks commits
----@return string?
-function Registration:objection(input)
-  if not self:has("input", input) then return nil end
-  for name in self.text:match "%S*$":gmatch "[^,]+" do
-    local topic, message, code = self.run.options.store:topic(name)
-    local is_used = code ~= "unknown_topic"
-      and output_warnings.may_have_records(must(topic, message, code), self.run.cluster)
-    if is_used then return LOST:format(input, name) end
+-- A checkpoint's commits have no serial.
+local function newest_commit(commits)
+  local newest, highest = {}, -1
+  for _, by_partition in pairs(commits) do
+    for _, committed in pairs(by_partition) do
+      local serial = committed.job and (committed.job.serial or 0)
+      if serial and serial > highest then newest, highest = committed.job, serial end
+    end
   end
+  return newest
 end
 
---- Call it once the group has commits for all inputs.
-function Registration:update()
-  local outputs = {}
-  for name in pairs(self.run.history.outputs) do outputs[#outputs + 1] = name end
-  table.sort(outputs)
-  local text = table.concat(self.run.script.reads, ",") .. " " .. table.concat(outputs, ",")
-  if text == self.text or not self.topic then return end
-  if_permitted(self, function()
-    local options = self.run.options
-    records.write(options.store, self.topic, PREFIX .. options.group, text)
-    self.text = text
-  end)
+-- Another job's open transaction hides the later records, although they are committed. An attempt
+-- that was aborted may have had the same serial, but only before the one that succeeded.
+local function find_hidden(topic, key, serial)
+  local found
+  for _, its_key, value in topic:records { partition = 0, isolation = "uncommitted" } do
+    local record = its_key == key and job_commit.parse_record(value)
+    if record and record.serial == serial then found = record end
+  end
+  return found
 end
 
-return Registration
+-- Returns the record and what release 0.4.0 has registered, each if there is one.
+local function read(self, wanted_serial)
+  local group = self.run.options.group
+  local key, old_key = job_topic.RECORD .. group, old_encodings.REGISTRATION .. group
+  self.topic = internal_topics.open_job_topic(self.run.options.store)
+  local values = job_topic.read(self.topic)
+  local record = job_commit.parse_record(values[key])
+  if wanted_serial and (not record or record.serial < wanted_serial) then
+    record = find_hidden(self.topic, key, wanted_serial) or record
+  end
+  self.old_key = values[old_key] and old_key
+  return { record = record, registration = values[old_key] }
+end
+
+local function read_if_permitted(self, wanted_serial)
+  local found, message, code = errors.catch(read, self, wanted_serial)
+  if found then return found end
+  if not IS_DENIAL[code] then errors.fail(code, message) end
+  if not self.is_denied then note_denial(self, message) end
+  return {}
+end
+
+-- Whether the record is the last word on the job, rather than its newest commit.
+local function is_current(record, newest)
+  if not record then return false end
+  if not newest.token then return true end -- A seek has replaced all commits.
+  if not newest.serial then return false end -- A job with a checkpoint has taken over.
+  return record.serial >= (newest.record or newest.serial)
+end
+
+--- Call it once earlier instances of the job have stopped.
+---@param commits sediment.job.commits
+function JobRecord:load(commits)
+  local newest = newest_commit(commits)
+  local found = read_if_permitted(self, newest.record)
+  local record = found.record
+  local topics = record or old_encodings.registration(found.registration, commits)
+  self.inputs, self.outputs = job_commit.map_of(topics.inputs), job_commit.set_of(topics.outputs)
+  self.newest, self.last_serial = newest, math.max(newest.serial or 0, topics.serial or 0)
+  self.facts, self.serial, self.saved = newest, nil, nil
+  if next(commits) and is_current(record, newest) then
+    self.facts, self.serial = record, record.serial
+    self.saved = job_commit.format_record(check.copy_with(record, "serial"))
+  end
+  self.is_missing = newest.record ~= nil and self.facts ~= record
+  for name in pairs(job_commit.set_of(self.facts.outputs)) do self.outputs[name] = true end
+end
+
+-- ---- writing ----
+
+---@param tx sediment.transaction
+---@param update sediment.job.record_update
+function JobRecord:write(tx, update)
+  if not update.value then return end
+  local key = job_topic.RECORD .. self.run.options.group
+  errors.must(tx:append(self.topic, key, update.value, { partition = 0 }))
+  if self.old_key then errors.must(tx:append(self.topic, self.old_key, nil, { partition = 0 })) end
+end
+
+-- Every partition gets changed facts, so that a seek of one does not bring older ones back.
+local function commit_without_record(self, facts, has_changed, transact)
+  transact { words = check.copy_with(facts, "inputs"), needs_all_partitions = has_changed }
+  if job_commit.has_room(facts) or self.has_warned then return end
+  self.has_warned = true
+  self.run.notify(TOO_MANY:format(job_topic.NAME))
+end
+
+-- The commits repeat the two facts without which a lost record would lead to a wrong result.
+local function words_of(facts, serial)
+  return { record = serial, schema = facts.schema, resetting = facts.resetting }
+end
+
+local function commit_with_record(self, facts, serial, transact)
+  if not self.run.is_cluster then -- The topic may have been deleted since.
+    self.topic = internal_topics.open_job_topic(self.run.options.store)
+  end
+  local value = job_commit.format_record(check.copy_with(facts, "serial", serial))
+  transact { words = words_of(facts, serial), value = value }
+  self.serial, self.old_key = serial, nil
+end
+
+--- Makes a commit, with the record if that has changed.
+---@param facts sediment.job.commit
+---@param serial integer
+---@param transact fun(update: sediment.job.record_update)
+function JobRecord:commit(facts, serial, transact)
+  local text = job_commit.format_record(facts)
+  local has_changed = text ~= self.saved
+  if has_changed then self.saved = nil end -- The outcome of a failed commit may be unknown.
+  if self.is_denied then
+    commit_without_record(self, facts, has_changed, transact)
+  elseif not has_changed then
+    transact { words = words_of(facts, self.serial) }
+  else
+    local _, message, code = errors.catch(commit_with_record, self, facts, serial, transact)
+    if message and not IS_DENIAL[code] then errors.fail(code, message) end
+    if message then
+      commit_without_record(self, facts, true, transact) -- It raises if another topic is denied.
+      note_denial(self, message)
+    end
+  end
+  self.saved = text
+end
+
+return JobRecord

@@ -1,158 +1,170 @@
--- Decides whether a job without a checkpoint resumes from its group's commits, starts again, or
--- must stop. Its tables are cleared unasked only if the log can rebuild them. Failures are raised
--- as error objects.
+-- Decides whether a job with tables resumes from its group's commits, starts again, or must stop.
+-- Its tables are cleared unasked only if the log can rebuild them.
 local errors = require "sediment.base.errors"
-local history = require "sediment.job.checkpoint.history"
-local inputs = require "sediment.job.input.partitions"
+local history = require "sediment.job.output.history"
 local job_commit = require "sediment.metadata.job_commit"
-local resume = require "sediment.job.checkpoint.resume"
+local job_script = require "sediment.job.script"
+local job_topic = require "sediment.metadata.job_topic"
+local old_encodings = require "sediment.job.commit.old_encodings"
+local output_warnings = require "sediment.job.output.warnings"
+local partitions = require "sediment.job.input.partitions"
+local position = require "sediment.topic.position"
+local stop = require "sediment.job.commit.stop"
 
-local resumption = {}
-
-local HEAD = "the job cannot continue as one uninterrupted run: %s\n" ..
-  "  its tables are unchanged; choose one:\n"
-local STOP = HEAD .. [[
-    --keep-state     continues with the tables as they are
-    --from earliest  empties the windows, calls on_reset, and writes all the output again
-    --from latest    does the same, but skips what the log holds]]
-local STOP_FOR_REBUILD = HEAD .. [[
-    define on_reset to empty the tables; the job then rebuilds them from the log
-    --from earliest  writes all the output again; clear the tables and the output first
-    --keep-state     continues with the tables as they are, which may keep deleted keys
-    --from latest    skips what the log holds]]
 local MOVED = "warning: a seek of its group has moved the job; its tables and its output are " ..
   "unchanged, so records that it reads again count twice"
 local REREAD = "warning: the job reads each partition without a valid commit from its start; " ..
   "records that it has read before count twice"
-local UNCHECKED = "warning: the checkpoint of the last commit is not at hand; the job " ..
+local NO_CHECKPOINT = "warning: the checkpoint of the last commit is not at hand; the job " ..
   "continues without its state, and assumes that its schema is unchanged"
+local NO_RECORD = "warning: the job's record in topic " .. job_topic.NAME .. " is gone; the job " ..
+  "continues, and assumes that its tables were not recreated"
 local REWOUND = "a seek of its group has moved the job to the log start"
+local NEW_SCHEMA = "the script's schema has changed"
 local HAD_STATE = "its state is in a checkpoint, but the script now has checkpoint = false"
+local LOST = "its offsets in topic '%s' are gone, but its output topic '%s' has records; " ..
+  "the group was deleted or has expired, or that input was recreated"
 
---- Raises because neither resuming nor starting again is safe.
----@param reason string
-function resumption.stop(reason) errors.fail("policy", STOP:format(reason)) end
+local NONE = {}
 
--- A topic that the script no longer reads keeps an older commit.
-local function newest_of(commits)
-  local newest
-  for _, partitions in pairs(commits) do
-    for _, each in pairs(partitions) do
-      local commit = job_commit.parse(each.metadata)
-      if commit and (not newest or (commit.serial or 0) > (newest.serial or 0)) then
-        newest = commit
-      end
+-- ---- the saved positions ----
+
+local function position_of(committed)
+  local commit = committed.job or NONE
+  local at = commit.at and position.decode(commit.at) or old_encodings.position(commit)
+  at.offset, at.first = committed.offset, commit.start or commit.first
+  at.floor = at.floor or committed.purge_floor or -1
+  return at
+end
+
+-- A topic that the script did not read for a while may have a commit from before a new start.
+local function is_outdated(committed, epoch)
+  local serial = committed.job and committed.job.serial
+  return serial ~= nil and epoch ~= nil and serial < epoch
+end
+
+local function was_moved(job, topic, committed)
+  if committed.metadata == job_commit.MOVED then return true end
+  return not committed.job and job.record.inputs[topic] ~= nil -- by Kafka's tools
+end
+
+-- Returns the positions, and whether a seek has set any.
+local function positions_of(job)
+  local positions, is_moved = {}, false
+  for _, input in ipairs(job.run.positions.inputs) do
+    local committed = partitions.find(job.commits, input)
+    if committed and not is_outdated(committed, job.record.facts.epoch) then
+      partitions.set(positions, input.topic, input.partition, position_of(committed))
+      is_moved = is_moved or was_moved(job, input.topic, committed)
     end
   end
-  return newest or {}
+  return positions, is_moved
 end
 
-local function byte_of(digits) return string.char(tonumber(digits, 16)) end
-
-local function position_of(committed, commit)
-  local offset, digest = (commit.witness or ""):match "^(%d+):(%w+)$"
-  return {
-    offset = committed.offset, floor = commit.floor or committed.purge_floor or -1,
-    first = commit.start or commit.first, id = commit.id and commit.id:gsub("%x%x", byte_of),
-    witness = offset and { offset = tonumber(offset), digest = digest },
-  }
-end
-
--- Returns what a checkpoint's metadata would say, and whether the group was moved.
-local function saved_of(run, commits, last)
-  local saved, is_moved = { positions = {}, history = history.new(true) }, false
-  for _, input in ipairs(run.backlog) do
-    local committed = (commits[input.topic] or {})[input.partition]
-    local commit = committed and (job_commit.parse(committed.metadata) or {})
-    if commit and (commit.serial or math.huge) >= (last.epoch or 0) then
-      saved.positions[input.topic] = saved.positions[input.topic] or {}
-      saved.positions[input.topic][input.partition] = position_of(committed, commit)
-      is_moved = is_moved or committed.metadata == job_commit.MOVED
-        or not commit.token and run.registration:has("input", input.topic) -- by Kafka's tools
-    end
-  end
-  history.merge(saved.history, last)
-  saved.history.tracked, saved.caught_up = true, last.time or run.began
-  saved.resetting, saved.incomplete_log, saved.last = last.resetting, last.incomplete, last
-  return saved, is_moved
-end
-
-local function is_at_start(run, saved)
-  for _, input in ipairs(run.backlog) do
-    local position = inputs.position(saved.positions, input)
-    if position and position.offset > input.start then return false end
+local function is_at_start(run, positions)
+  for _, input in ipairs(run.positions.inputs) do
+    local at = partitions.find(positions, input)
+    if at and at.offset > input.start then return false end
   end
   return true
 end
 
--- Returns whether the schema has changed, and whether a checkpoint has a state that would be lost.
-local function compare_script(run, last)
-  if last.serial then return last.schema ~= run.schema, false end
-  if run.file and run.file:load() then
-    local has_new_schema = run.file:decode({}).schema ~= (run.script.schema or "")
-    return has_new_schema, last.first or not run.is_empty(run.file:decode {})
+-- ---- what has changed ----
+
+local function lacks_commits(job, topic)
+  local commits = job.commits[topic] or NONE
+  for p = 0, (tonumber(job.record.inputs[topic]) or 0) - 1 do
+    if not commits[p] then return true end
   end
-  if last.token and (run.script.schema or not last.state) then run.notify(UNCHECKED) end
-  return false, last.first or last.erased
+  return false
 end
 
-local function is_incomplete(partitions)
-  local count, expected = 0, 1
-  for _, each in pairs(partitions or {}) do
-    local commit = job_commit.parse(each.metadata)
-    count, expected = count + 1, math.max(expected, commit and commit.partitions or 0)
-  end
-  return count < expected
-end
-
-local function lost_offsets(run, commits)
-  for _, topic in ipairs(run.script.reads) do
-    local reason = is_incomplete(commits[topic]) and run.registration:objection(topic)
-    if reason then return reason end
+local function used_output(job)
+  for _, name in ipairs(job_commit.sorted(job.record.outputs)) do
+    local topic, message, code = job.run.options.store:topic(name)
+    if code ~= "unknown_topic" then
+      errors.must(topic, message, code)
+      if output_warnings.may_have_records(topic, job.run.is_cluster) then return name end
+    end
   end
 end
 
---- As resume.load. It also sets the run's `serial` and `epoch`.
----@param run sediment.job.stateless
----@return table? saved
----@return string? reason
-function resumption.load(run)
-  local commits = run.location.commits()
-  local last = newest_of(commits)
-  local saved, is_moved = saved_of(run, commits, last)
-  run.serial, run.epoch, run.previous = last.serial or 0, last.epoch, saved
-  if run.from ~= nil then return nil, "--from moves the job" end
-  if is_moved and is_at_start(run, saved) then
-    run.from = "earliest"
-    return nil, REWOUND
+-- Returns why the job would repeat its output if it read a partition from its start, or nil.
+local function lost_offsets(job)
+  for _, topic in ipairs(job.run.script.reads) do
+    local output = lacks_commits(job, topic) and used_output(job)
+    if output then return LOST:format(topic, output) end
   end
-  if is_moved then run.notify(MOVED) end
-  local lost = lost_offsets(run, commits)
-  if not (lost or next(commits)) then return nil, run.interruption end
-  local has_new_schema, had_state = compare_script(run, last)
-  local reason = lost or has_new_schema and "the script's schema has changed"
-    or had_state and HAD_STATE
-    or resume.changed_log(saved, run.backlog, run.began) or run.interruption
-  if not reason then return saved end
-  local loss = resume.loss(run, saved)
-  if run.options.keep_state then
-    saved.incomplete_log = (lost or loss) and true
-    if lost or reason:find "recreated" then run.notify(REREAD) end
-    resume.adapt(run, saved)
-    return saved, reason
+end
+
+-- For a group whose last run may have had a checkpoint.
+local function change_from_checkpoint(job)
+  local script, last = job.run.script, job.record.newest
+  if job.file and job.file:load() then
+    local has_old_schema = job.file:decode({}).schema ~= (script.schema or "")
+    if has_old_schema and not job.record.facts.serial then return NEW_SCHEMA end
+    local had_state = last.first or not job_script.is_empty_state(job.file:decode {})
+    return had_state and HAD_STATE or nil
   end
-  if lost then resumption.stop(lost) end
+  if last.token and (script.schema or not last.state) then job.run.notify(NO_CHECKPOINT) end
+  if last.first or last.erased then return HAD_STATE end
+end
+
+local function change_of_script(job)
+  local facts = job.record.facts
+  if facts.serial and facts.schema ~= job.schema then return NEW_SCHEMA end
+  if not job.record.newest.serial then return change_from_checkpoint(job) end
+end
+
+-- ---- the decision ----
+
+local function keep_tables(run, saved, reason, has_lost_offsets)
+  saved.incomplete_log = has_lost_offsets or run.positions:loss(saved) ~= nil
+  if has_lost_offsets or reason:find "recreated" then run.notify(REREAD) end
+  run.positions:adapt(saved)
+  return saved, reason
+end
+
+local function start_again(run, saved, reason)
+  local loss = run.positions:loss(saved)
   if not run.script.on_reset then
     -- Windows ignore tombstones, and a compacted log cannot rebuild their totals.
-    local can_rebuild = reason:find "resync" and not (loss or run.windows.list[1])
-    local stop = can_rebuild and STOP_FOR_REBUILD or STOP
-    errors.fail("policy", stop:format(reason .. ", and it has no on_reset"))
+    local can_rebuild = reason:find "resync" ~= nil and not (loss or run.windows)
+    stop.with_tables(reason .. ", and it has no on_reset", can_rebuild)
   end
-  if loss and not has_new_schema then
-    resumption.stop(reason .. ", and the log cannot rebuild its tables: " .. loss)
+  if loss and reason ~= NEW_SCHEMA then
+    stop.with_tables(reason .. ", and the log cannot rebuild its tables: " .. loss)
   end
   if loss then run.notify("warning: the new state is incomplete: " .. loss) end
   return nil, reason
 end
 
-return resumption
+--- The method `load` of sediment.job.storage.
+---@param job sediment.job.table_job
+---@return sediment.job.saved? saved
+---@return string? reason
+return function(job)
+  local run, facts = job.run, job.record.facts
+  if run.from ~= nil then return nil, "--from moves the job" end
+  local positions, is_moved = positions_of(job)
+  if is_moved and is_at_start(run, positions) then
+    run.from = "earliest"
+    return nil, REWOUND
+  end
+  if is_moved then run.notify(MOVED) end
+  local lost = lost_offsets(job)
+  if not (lost or next(job.commits)) then return nil, run.interruption end
+  if job.record.is_missing then run.notify(NO_RECORD) end
+
+  local saved = {
+    positions = positions, caught_up = job.record.newest.time or run.positions.began,
+    history = history.of_table_job(facts), own = job_commit.map_of(facts.own),
+    resetting = facts.resetting, incomplete_log = facts.incomplete,
+    is_done = facts.done == true and job.record.newest.token ~= nil,
+  }
+  local reason = lost or change_of_script(job) or run.positions:obstacle(saved) or run.interruption
+  if not reason then return saved end
+  if run.options.keep_state then return keep_tables(run, saved, reason, lost ~= nil) end
+  if lost then stop.with_tables(lost) end
+  return start_again(run, saved, reason)
+end

@@ -1,97 +1,101 @@
--- When a run of job/runner.lua commits and ticks, and what it does before a commit. Failures are
--- raised as error objects.
+-- When a run commits and ticks, and what it does before a commit.
+local committer = require "sediment.job.commit"
 local errors = require "sediment.base.errors"
 
 local must = errors.must
 
-local commits = {}
+local schedule = {}
 
 local COMMIT_MS = 100 -- how long a following run keeps output that only a commit makes visible
 local POSTPONED_MS = 20
 
 --- Calls a function of the script. What a failed hook has left half done must not be committed.
----@param self sediment.job.run
+---@param run sediment.job.run
 ---@param name string
 ---@param argument any
 ---@param consequence? string for the message
-function commits.call_hook(self, name, argument, consequence)
-  if not self.script[name] then return end
-  self.batch:renew()
-  local done, message, code = self.script:call(self.script[name], self.state, argument)
-  if done then return end
-  self.hook_failed = true
-  errors.fail(code, message .. "\n  in " .. name .. (consequence or ""))
+function schedule.call_hook(run, name, argument, consequence)
+  if not run.script[name] then return end
+  run.batch:renew()
+  local failure = run.script:try(run.script[name], run.state, argument)
+  if not failure then return end
+  run.hook_failed = true
+  errors.fail("script", "%s\n  in %s%s", failure, name, consequence or "")
 end
 
 --- The script may have changed its state or produced output since the last commit.
----@param self sediment.job.run
-function commits.note_change(self)
-  self.committer:touch()
-  self.changed = true
-  if self.is_prompt and not self.commit_at then self.commit_at = self.now() + COMMIT_MS end
+---@param run sediment.job.run
+function schedule.note_change(run)
+  run.changed, run.is_touched = true, true
+  if run.is_prompt and not run.commit_at then run.commit_at = run.now() + COMMIT_MS end
 end
 
 --- Completes the script's output. Appends come first because their callbacks may print.
----@param self sediment.job.run
+---@param run sediment.job.run
 ---@param is_last? boolean
-function commits.write_out(self, is_last)
-  if self.options.group or is_last then must(self.host.confirm_appends()) end
-  self.committer:deliver()
-  if self.dead then must(self.dead:flush()) end
-  must(self.host.flush_output())
+function schedule.write_out(run, is_last)
+  if run.options.group or is_last then must(run.host.confirm_appends()) end
+  if run.output then run.output:deliver() end
+  if run.dead_letters then run.dead_letters:flush() end
+  must(run.host.flush_output())
 end
 
----@param self sediment.job.run
+local function call_on_commit(run)
+  local function hook() schedule.call_hook(run, "on_commit", run.script_store) end
+  if run.output then run.output:flush(hook) else hook() end
+  schedule.note_change(run)
+end
+
+---@param run sediment.job.run
 ---@param is_last? boolean
 ---@return true
-function commits.commit(self, is_last)
-  self.unfinished = commits.commit
-  if self.script.on_commit and (self.changed or is_last) then
-    local store = self.committer.script_store
-    self.committer:flush(function() commits.call_hook(self, "on_commit", store) end)
-    commits.note_change(self)
+function schedule.commit(run, is_last)
+  run.unfinished = schedule.commit
+  if run.script.on_commit and (run.changed or is_last) then call_on_commit(run) end
+  schedule.write_out(run, is_last)
+  if run.in_hand then
+    committer.commit(run, run.handled)
+  else
+    if run.options.group or is_last then run.skipped:check_positions() end
+    committer.commit(run)
   end
-  commits.write_out(self, is_last)
-  local handled = self.in_hand and self.handled or nil
-  if not handled and (self.options.group or is_last) then self.expiry:check_positions() end
-  self.committer:commit(handled)
-  self.handled, self.since, self.changed, self.commit_at = {}, 0, false, nil
-  self.unfinished, self.committed_tick_at = nil, self.tick_at
-  for name, count in pairs(self.counts) do self.committed[name] = count end
+  run.handled, run.since, run.changed, run.commit_at = {}, 0, false, nil
+  run.unfinished, run.committed_tick_at = nil, run.tick_at
+  for name, count in pairs(run.counts) do run.committed[name] = count end
   return true
 end
 
----@param self sediment.job.run
+---@param run sediment.job.run
 ---@return boolean
-function commits.commit_if_affordable(self)
-  if self.committer:may_commit() then return commits.commit(self) end
-  must(self.host.flush_output())
+function schedule.commit_if_affordable(run)
+  if not run.storage or run.storage:may_commit() then return schedule.commit(run) end
+  must(run.host.flush_output())
   return false
 end
 
 -- A late tick is not made up for.
-local function tick(self)
-  local every, now = self.script.tick_ms, self.now()
-  self.unfinished = tick
-  self.committer:tick(function()
-    commits.call_hook(self, "on_tick", self.host.clock.wall_ms())
-    commits.note_change(self)
+local function tick(run)
+  local every, now = run.script.tick_ms, run.now()
+  run.unfinished = tick
+  committer.tick(run, function()
+    schedule.call_hook(run, "on_tick", run.host.clock.wall_ms())
+    schedule.note_change(run)
   end)
-  self.unfinished = nil
-  self.tick_at = self.tick_at + every > now and self.tick_at + every or now + every
+  run.unfinished, run.tick_at = nil, run.tick_at + every
+  if run.tick_at <= now then run.tick_at = now + every end
 end
 
 --- Makes the tick and the commit that are due.
----@param self sediment.job.run
-function commits.keep_time(self)
-  local now = self.now()
-  if self.tick_at and now >= self.tick_at then tick(self) end
-  if self.committer:must_commit() then
-    commits.commit(self)
-  elseif self.commit_at and now >= self.commit_at and not commits.commit_if_affordable(self) then
-    self.commit_at = now + POSTPONED_MS
+---@param run sediment.job.run
+function schedule.keep_time(run)
+  local now = run.now()
+  if run.tick_at and now >= run.tick_at then tick(run) end
+  if run.output and run.output:must_commit() then
+    schedule.commit(run)
+  elseif run.commit_at and now >= run.commit_at then
+    if not schedule.commit_if_affordable(run) then run.commit_at = now + POSTPONED_MS end
   end
-  if self.options.follow then self.committer:keep_alive() end
+  if run.options.follow then committer.keep_alive(run) end
 end
 
-return commits
+return schedule

@@ -1,43 +1,48 @@
--- The topics that an exactly-once job both reads and writes, and without a checkpoint all tables
--- that it writes. They are part of its state, so each commit records a mark by which a recreated
--- one is detected (marks.lua). Failures are raised as error objects.
+-- The topics that have some of an exactly-once job's state: those that it both reads and writes,
+-- and without a checkpoint all tables that it writes. Each commit checks their marks
+-- (topic_marks.lua), and so detects one that was recreated.
 local errors = require "sediment.base.errors"
 local topic_marks = require "sediment.job.commit.topic_marks"
 
-local must = errors.must
-
 local CHANGED = "topic '%s', which has some of the job's state, was deleted or recreated"
+local MEASURE_MS = 60000 -- Between two measurements of a cluster's topic, only its id is checked.
 
 ---@alias sediment.job.marks table<string, string>
 
----@class sediment.job.own_topics
+---@class sediment.job.state_topics
 ---@field outbox sediment.job.outbox
+---@field now fun(): integer
 ---@field marks sediment.job.marks those of the last commit
 ---@field deleted table<string, true> by the script itself since then, which is no loss
-local OwnTopics = {}
-OwnTopics.__index = OwnTopics
+---@field measure_at number
+---@field has_measured? boolean in the last check
+local StateTopics = {}
+StateTopics.__index = StateTopics
 
 ---@param outbox sediment.job.outbox
----@return sediment.job.own_topics
-function OwnTopics.new(outbox)
-  return setmetatable({ outbox = outbox, marks = {}, deleted = {} }, OwnTopics)
+---@param now fun(): integer
+---@return sediment.job.state_topics
+function StateTopics.new(outbox, now)
+  local self = { outbox = outbox, now = now, marks = {}, deleted = {}, measure_at = 0 }
+  return setmetatable(self, StateTopics)
 end
 
-local function count_writes(outbox, name)
-  local writes, target, count = outbox.writes, outbox.targets[name], 0
-  for i = 1, outbox.length, 4 do
-    if writes[i] == target then count = count + 1 end
-  end
-  return count
-end
+---@param marks sediment.job.marks
+function StateTopics:restore(marks) self.marks, self.measure_at = marks, 0 end
 
--- Returns the next commit's mark, or nil if the topic does not exist, and whether `old` fits.
-local function measure(outbox, name, old)
+-- Returns the next commit's mark, or nil if the topic does not exist, and whether the old one fits.
+local function update(self, name)
+  local outbox = self.outbox
   local topic, message, code = outbox.store:topic(name)
   if code == "unknown_topic" then return nil, false end
-  must(topic, message, code)
-  if outbox.is_local then return topic_marks.of_local(topic, old) end
-  return topic_marks.on_cluster(topic, old, count_writes(outbox, name))
+  errors.must(topic, message, code)
+  local function count_added() return outbox:count_writes(name) end
+  return topic_marks.update(topic, self.marks[name], count_added, not self.has_measured)
+end
+
+local function has_state(self, name, past)
+  if not past.outputs[name] then return false end
+  return past.reads[name] or self.outbox.owns_tables and self.outbox.targets[name].has_table
 end
 
 --- Returns the marks for the next commit, and the reason if a topic has changed since the last.
@@ -45,20 +50,21 @@ end
 ---@param past? sediment.job.history may have further topics
 ---@param checks_all? boolean
 ---@return sediment.job.marks, string? reason
-function OwnTopics:check(past, checks_all)
-  local outbox, marks, reason = self.outbox, {}, nil
+function StateTopics:check(past, checks_all)
+  local targets, marks, reason = self.outbox.targets, {}, nil
+  self.has_measured = self.now() >= self.measure_at
   for name, mark in pairs(self.marks) do
     marks[name] = mark
-    if checks_all or outbox.targets[name] or self.deleted[name] then
-      local new, is_same = measure(outbox, name, mark)
-      if not (self.deleted[name] or is_same) then reason = CHANGED:format(name) end
-      marks[name] = new
+    if checks_all or targets[name] or self.deleted[name] then
+      local is_same
+      marks[name], is_same = update(self, name)
+      if not (is_same or self.deleted[name]) then reason = CHANGED:format(name) end
     end
   end
-  for name, target in pairs(outbox.targets) do
-    local is_state = past and (past.reads[name] or outbox.owns_tables and target.has_table)
-    if past and is_state and past.outputs[name] and not self.marks[name] then
-      marks[name] = measure(outbox, name)
+  if not past then return marks, reason end
+  for name in pairs(targets) do
+    if not self.marks[name] and has_state(self, name, past) then
+      marks[name] = update(self, name)
     end
   end
   return marks, reason
@@ -67,26 +73,18 @@ end
 --- Whether the next commit appends a topic's first records, which only a later mark can describe.
 ---@param marks sediment.job.marks
 ---@return boolean
-function OwnTopics:needs_another_commit(marks)
+function StateTopics:needs_another_commit(marks)
+  if self.outbox.is_local then return false end
   for name, mark in pairs(marks) do
-    if topic_marks.lacks_witness(mark) and count_writes(self.outbox, name) > 0 then return true end
+    if topic_marks.is_weak(mark) and self.outbox:count_writes(name) > 0 then return true end
   end
   return false
 end
 
---- For a commit, whose metadata is limited in size.
----@param marks sediment.job.marks
----@return string?
-function OwnTopics.format(marks)
-  local items = {}
-  for name, mark in pairs(marks) do items[#items + 1] = name .. ":" .. mark .. "," end
-  table.sort(items)
-  return (table.concat(items):sub(1, 1000):match "^(.*),")
+---@param marks sediment.job.marks from the last check
+function StateTopics:note_commit(marks)
+  self.marks, self.deleted = marks, {}
+  if self.has_measured and next(marks) then self.measure_at = self.now() + MEASURE_MS end
 end
 
----@param text? string from `format`
-function OwnTopics:merge(text)
-  for name, mark in (text or ""):gmatch "([^,:]+):(%w+)" do self.marks[name] = mark end
-end
-
-return OwnTopics
+return StateTopics

@@ -1,13 +1,13 @@
--- The committer for `exactly_once = true, checkpoint = false`. The job's tables and its group's
--- commits are all that it has, so one transaction saves everything. Failures are raised as error
--- objects.
-local Once = require "sediment.job.checkpoint.exactly_once"
-local Registration = require "sediment.job.commit.job_record"
-local bytes = require "sediment.base.bytes"
+-- Saves a job with `exactly_once = true, checkpoint = false`. One transaction has its output, the
+-- offsets of the partitions that have moved, and its record (job_record.lua) if that has changed.
+local JobRecord = require "sediment.job.commit.job_record"
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
 local freshness = require "sediment.table.kv.freshness"
-local resumption = require "sediment.job.commit.resume"
+local job_commit = require "sediment.metadata.job_commit"
+local partitions = require "sediment.job.input.partitions"
+local position = require "sediment.topic.position"
+local resume = require "sediment.job.commit.resume"
 local transient = require "sediment.base.transient"
 local waits = require "sediment.local.waits"
 
@@ -16,141 +16,220 @@ local must = errors.must
 local INTERVAL_MS = 100 -- Each commit syncs, and coalescing gains from larger ones.
 local FULL = 1024 * 1024 -- The writes take about five times as much memory.
 local PATIENCE_MS = 10000
+local RENEW_MS = 15000 -- A broker expires the offset of each partition on its own.
 local HIDDEN = "an open transaction in topic '%s' may hide the job's last commit; run it again " ..
   "once that has ended"
 local ABANDONED = "warning: the job no longer opens topic '%s', which has some of its state; " ..
   "that state is not used, and lacks the records from now on"
-local TOO_MANY = "warning: a commit has room to identify only %d of the job's %d tables, so the " ..
-  "next run would not notice if another was recreated"
 local NO_STATE = "checkpoint = false: `state` is not saved, so it cannot be written; " ..
   "keep the value in a table of store:kv"
 
----@class sediment.job.stateless: sediment.job.once
----@field registration sediment.job.registration
+---@class sediment.job.table_job: sediment.job.storage
+---@field run sediment.job.run
+---@field record sediment.job.record_keeper
+---@field commits sediment.job.commits the group's, when the run began
 ---@field schema string a digest of the script's
 ---@field serial integer of the last commit
 ---@field epoch? integer of the first commit since the job last started again
+---@field committed table<sediment.job.position, string> what the group has, as from `summary_of`
+---@field renew_at number when a commit must next have all partitions
+---@field committed_at integer
 ---@field lookups table<table, true> the tables whose reads do not update them
 ---@field has_read? boolean
----@field has_too_many? boolean
----@field committed_at integer
-local Stateless = setmetatable({ undoes_records = true, resumes_from = "commit" }, Once)
-Stateless.__index = Stateless
+local TableJob = { resumes_from = "commit" }
+TableJob.__index = TableJob
 
 -- Another producer's open transaction hides what the job has committed after its start.
-local function await_commits(self, state)
-  local is_own = self.cluster and not state.time and self.registration:has("output", state.name)
-  if not is_own then return end
-  local done, message, code = freshness.reach_ends(state, PATIENCE_MS, state.read_on)
-  if code == "busy" then self.outbox:fail(transient.note(HIDDEN:format(state.name))) end
+local function await_own_commits(self, tbl)
+  if tbl.time or not self.record.outputs[tbl.name] then return end
+  local done, message, code = freshness.reach_ends(tbl, PATIENCE_MS, tbl.read_on)
+  if code == "busy" then self.run.output.outbox:fail(transient.note(HIDDEN:format(tbl.name))) end
   must(done, message, code)
 end
 
-function Stateless:open()
-  Once.open(self)
-  self.outbox.owns_tables, self.lookups = true, setmetatable({}, { __mode = "k" })
-  self:fence() -- The registration must be that of the last instance.
-  function self.outbox.on_table(state)
-    await_commits(self, state)
-    self.lookups[state] = not (state.kv or state.time) or nil
+---@param run sediment.job.run
+---@return sediment.job.table_job
+function TableJob.new(run)
+  local self = setmetatable({
+    run = run, record = JobRecord.new(run), lookups = setmetatable({}, { __mode = "k" }),
+    schema = core.digest("", { { value = run.script.schema or "" } }), committed_at = run.now(),
+  }, TableJob)
+  local outbox = run.output.outbox
+  outbox.owns_tables = true
+  function outbox.on_table(tbl)
+    if run.is_cluster then await_own_commits(self, tbl) end
+    if not (tbl.kv or tbl.time) then self.lookups[tbl] = true end
   end
-  if self.script.commit_every then self.full, self.least_full = FULL, FULL end
-  self.schema = core.digest("", { { value = self.script.schema or "" } })
-  self.registration, self.committed_at = Registration.open(self), self.host.clock.monotonic_ms()
+  if run.script.commit_every then run.output:set_full(FULL) end
+  return self
 end
 
--- ---- the state ----
-
-function Stateless:new_state()
-  self:fence() -- The tables that `init` opens are the whole state.
-  return setmetatable({}, { __newindex = function() self.outbox:fail(NO_STATE) end })
+--- In a local store, it takes the lock that a run with a checkpoint would.
+function TableJob:lock()
+  local options = self.run.options
+  if self.run.is_cluster then return end
+  self.file = must(core.checkpoint_open(options.store, options.group))
 end
 
-function Stateless:restore(state) self.roots = { state } end
-function Stateless.fingerprint() return "" end
-function Stateless.state_digest() return "" end
+function TableJob:close()
+  if self.file then self.file:close() end
+end
 
-Stateless.load = resumption.load
+-- ---- starting ----
 
-function Stateless:resume(saved)
-  local last = saved and saved.last or {}
-  self:forget_commits(saved)
+--- The tables that `init` opens are the whole state, so an earlier instance must stop first.
+function TableJob:new_state()
+  local run = self.run
+  run.output:fence()
+  self.commits = run.group:commits()
+  self.record:load(self.commits)
+  return setmetatable({}, { __newindex = function() run.output.outbox:fail(NO_STATE) end })
+end
+
+TableJob.load = resume
+
+local function encode(at)
+  return position.encode {
+    offset = at.offset, topic_id = at.topic_id, fingerprints = at.fingerprints,
+    floor = partitions.floor_to_save(at),
+  }
+end
+
+-- Of the words of a commit that belong to its partition.
+local function summary_of(text, start) return ("%s %.0f"):format(text, start or 0) end
+
+-- Whether a commit can stay while its partition does not move.
+local function is_current(self, commit)
+  if not commit or not commit.at or commit.erased then return false end
+  return (commit.serial or 0) >= (self.epoch or 0)
+end
+
+local function note_commits(self)
+  local positions = self.run.positions
+  for _, input in ipairs(positions.inputs) do
+    local committed = partitions.find(self.commits, input)
+    local commit = committed and committed.job
+    if is_current(self, commit) then
+      local at = positions:at(input.topic, input.partition)
+      self.committed[at] = summary_of(commit.at, commit.start)
+    end
+  end
+end
+
+function TableJob:resume(saved)
+  local run, output = self.run, self.run.output
+  self.serial, self.epoch = self.record.last_serial, self.record.facts.epoch
   if not saved then self.epoch = self.serial + 1 end
-  if not self.resetting then self.own:merge(last.own) end
-  self.is_done, self.digest, self.unsaved = last.done or false, "", true
-  self.lacks_commits = not (saved or self.from ~= nil or self.resetting)
-  self:resume_output(saved ~= nil)
+  self.committed, self.renew_at = {}, run.is_cluster and 0 or math.huge
+  note_commits(self)
+  output:restore(saved, job_commit.set_of(self.record.facts.outputs))
+  output.is_done = saved ~= nil and saved.is_done
+  output.lacks_commits = not (saved or run.from ~= nil or run.resetting)
+  run.unsaved = true
+  output:resume(saved ~= nil)
 end
 
-function Stateless:read(max, timeout_ms)
-  local spans = Once.read(self, max, timeout_ms)
-  for state in pairs(spans[1] and self.lookups or {}) do
-    local is_lookup = not (state.closed or self.outbox.targets[state.name].has_output)
-    if is_lookup then must(state.read_on(state)) end
+--- Updates the tables that the job only reads.
+---@param spans table[]
+function TableJob:before_batch(spans)
+  local targets = self.run.output.outbox.targets
+  if spans[1] then
+    self.has_read = true
+    for tbl in pairs(self.lookups) do
+      if not (tbl.closed or targets[tbl.name].has_output) then must(tbl.read_on(tbl)) end
+    end
   end
   -- A read that has led to no write is no reason for a conflict.
-  for _, target in pairs(self.outbox.targets) do
+  for _, target in pairs(targets) do
     if not target.touched[1] then target.reads = {} end
   end
-  self.has_read = self.has_read or spans[1] ~= nil
-  return spans
 end
 
--- ---- commits ----
+-- ---- committing ----
 
-function Stateless:may_commit()
-  return self.script.has_commit_every
-    or self.host.clock.monotonic_ms() - self.committed_at >= INTERVAL_MS
+function TableJob:may_commit()
+  return self.run.script.has_commit_every or self.run.now() - self.committed_at >= INTERVAL_MS
 end
 
-function Stateless:describe(commit, position, partitions)
-  local witness = position.witness
-  commit.state, commit.script, commit.schema = nil, nil, self.schema
-  commit.serial, commit.epoch, commit.time = self.serial, self.epoch, self.caught_up
-  commit.resetting, commit.incomplete = self.resetting, self.incomplete_log
-  commit.partitions, commit.silent, commit.wrote = partitions, nil, nil
-  commit.id = position.id and bytes.hex(position.id)
-  commit.witness = witness and ("%.0f:%s"):format(witness.offset, witness.digest)
+--- Lets the next commit have all partitions.
+function TableJob:renew() self.renew_at = 0 end
+
+local function forget_abandoned(self, marks)
+  if not self.has_read then return end
+  for name in pairs(marks) do
+    if not self.run.output.outbox.targets[name] then
+      marks[name] = nil
+      self.run.notify(ABANDONED:format(name))
+    end
+  end
+end
+
+local function facts_of(self, marks)
+  local run, counts = self.run, {}
+  local facts = run.output:describe(marks)
+  for topic, positions in pairs(run.positions.by_topic) do counts[topic] = #positions + 1 end
+  facts.inputs, facts.schema, facts.epoch = job_commit.format_map(counts), self.schema, self.epoch
+  facts.resetting, facts.incomplete = run.resetting, run.positions.incomplete_log
+  return facts
+end
+
+-- There is at least one, since the commit's serial and time are saved with it.
+local function partitions_to_commit(self, takes_all)
+  local positions, list = self.run.positions, {}
+  local function add(topic, p, at, is_needed)
+    local text = encode(at)
+    local summary = summary_of(text, at.first)
+    if not is_needed and summary == self.committed[at] then return end
+    list[#list + 1] = { topic = topic, p = p, at = at, text = text, summary = summary }
+  end
+  local candidates = takes_all and positions.by_topic or positions.moved
+  for topic, by_partition in pairs(candidates) do
+    for p, at in pairs(by_partition) do add(topic, p, at, takes_all) end
+  end
+  local first = self.run.script.reads[1]
+  if not list[1] then add(first, 0, positions:at(first, 0), true) end
+  return list
 end
 
 -- The output must not outlive its input in a power failure.
-local function flush_inputs(self)
-  for name, topic in pairs(self.source.topics) do
-    for p, position in pairs(self.positions[name]) do
-      if position.flushed ~= position.offset then must(waits.flush(topic, p)) end
-      position.flushed = position.offset
-    end
+local function flush_inputs(self, list)
+  for _, each in ipairs(list) do
+    local has_moved = each.at.offset > 0 and each.summary ~= self.committed[each.at]
+    if has_moved then must(waits.flush(self.run.source.topics[each.topic], each.p)) end
   end
 end
 
-local function review_marks(self, marks)
-  local count = 0
-  for name in pairs(marks) do
-    if self.has_read and not self.outbox.targets[name] then
-      marks[name] = nil
-      self.notify(ABANDONED:format(name))
-    end
-    count = count + (marks[name] and 1 or 0)
+-- `update` is from JobRecord:commit.
+local function transact(self, update)
+  local run, commits, words = self.run, {}, update.words
+  local is_renewal = run.now() >= self.renew_at
+  local list = partitions_to_commit(self, is_renewal or update.needs_all_partitions)
+  if not run.is_cluster then flush_inputs(self, list) end
+  words.token, words.serial, words.time = "none", self.serial, run.positions.caught_up
+  for _, each in ipairs(list) do
+    words.at, words.start = each.text, each.at.first
+    local commit = { offset = each.at.offset, metadata = job_commit.format(words) }
+    partitions.set(commits, each.topic, each.p, commit)
   end
-  local _, saved = (self.own.format(marks) or ""):gsub(":", "")
-  if saved < count and not self.has_too_many then self.notify(TOO_MANY:format(saved, count)) end
-  self.has_too_many = saved < count
+  run.output:transact(function(tx)
+    self.record:write(tx, update)
+    run.group:commit_in(tx, commits)
+  end)
+  for _, each in ipairs(list) do self.committed[each.at] = each.summary end
+  if is_renewal then self.renew_at = run.now() + RENEW_MS end
 end
 
-function Stateless:persist(extra, transact)
-  review_marks(self, extra.own)
-  must(nil, next(self.roots[1]) ~= nil and NO_STATE or nil, "script") -- rawset has no hook.
-  if not self.cluster then flush_inputs(self) end
+function TableJob:commit(marks)
+  local run = self.run
+  forget_abandoned(self, marks)
+  if next(run.state) ~= nil then errors.fail("script", NO_STATE) end -- rawset has no hook.
   self.serial = self.serial + 1
-  transact("none")
-  self.unsaved, self.saved_caught_up = false, self.caught_up
-  self.committed_at = self.host.clock.monotonic_ms()
-  self.registration:update()
+  self.record:commit(facts_of(self, marks), self.serial, function(update)
+    transact(self, update)
+  end)
+  run.positions:note_saved()
+  run.output:after_commit()
+  self.committed_at = run.now()
 end
 
---- The commit also says since when the job has been caught up.
-function Stateless:recommit()
-  if not (self.is_touched or self:has_output()) then self:save({}, true) end
-end
-
-return Stateless
+return TableJob

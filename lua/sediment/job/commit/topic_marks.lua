@@ -1,75 +1,98 @@
--- Marks by which a job recognizes a topic. Locally that is its id. A cluster's topic ids are
--- unknown, so there it is a lower bound of the topic's length, and a witness: the last record of
--- its longest partition. Failures are raised as error objects.
-local bytes = require "sediment.base.bytes"
-local core = require "sediment.core"
-local errors = require "sediment.base.errors"
-local inputs = require "sediment.job.input.partitions"
+-- The mark by which a job recognizes a topic that has some of its state. In a local store, that is
+-- the topic's id. On a cluster, it also has a lower bound of the topic's length, and the position
+-- at the end of its longest partition.
+local ends = require "sediment.job.input.ends"
+local old_encodings = require "sediment.job.commit.old_encodings"
+local partitions = require "sediment.job.input.partitions"
+local position = require "sediment.topic.position"
 
-local must = errors.must
+local topic_marks = {}
 
-local marks = {}
+---@class sediment.job.mark
+---@field length integer of all partitions together
+---@field partition integer
+---@field at sediment.position
 
-local FORMAT, PATTERN = "p%do%.0ft%.0fd%s", "^%d+p(%d+)o(%d+)t(%d+)d(%w+)$"
+local function encode(mark)
+  return ("%d/%d/%s"):format(mark.length, mark.partition, position.encode(mark.at))
+end
 
-local function log_of(topic, p, log_end)
-  return {
-    start = must(topic:earliest(p)), log_end = log_end, records = inputs.records_of(topic, p),
-    compacted = true,
-  }
+local function decode(text)
+  local length, p, rest = text:match "^(%d+)/(%d+)/(.*)$"
+  local at = rest and position.decode(rest)
+  if not at then return old_encodings.mark(text) end
+  return { length = tonumber(length), partition = tonumber(p), at = at }
 end
 
 -- The markers of transactions may follow the last record.
-local function witness_in(topic, p, log_end)
-  local log, to, span = log_of(topic, p, log_end), log_end, 2
+local function last_record_before(log, to)
+  local span = 2
   while to > log.start do
-    local from, last = math.max(log.start, to - span), nil
-    for offset, key, value, timestamp, headers in log.records(from, to) do
-      last = { offset = offset, key = key, value = value, timestamp = timestamp, headers = headers }
-    end
-    if last then return FORMAT:format(p, last.offset, log_end, inputs.witness(last).digest) end
+    local from = math.max(log.start, to - span)
+    local fingerprint = partitions.last_record(log, from, to)
+    if fingerprint then return fingerprint end
     to, span = from, span * 16
   end
-  return ""
 end
 
-local function matches(topic, ends, length, mark)
-  local p, offset, to, digest = mark:match(PATTERN)
-  if length < (tonumber(mark:match "^%d+") or 0) then return false end
-  if not p then return true end
-  p = tonumber(p)
-  local witness = { offset = tonumber(offset), to = tonumber(to), digest = digest }
-  return ends[p] ~= nil and inputs.is_same_log(log_of(topic, p, ends[p]), witness)
-end
-
----@param topic sediment.topic
----@param old? string
----@return string mark
----@return boolean is_same_topic as `old`
-function marks.of_local(topic, old)
-  local mark = "x" .. bytes.hex(core.topic_id(topic))
-  return mark, mark == old
-end
-
---- The old mark is checked last, so that the new one is of the same topic.
----@param topic sediment.topic
----@param old? string
----@param added integer the records that the next commit appends
----@return string mark
----@return boolean is_same_topic as `old`
-function marks.on_cluster(topic, old, added)
-  local ends, length, longest = {}, 0, 0
-  for p = 0, must(topic:partitions()) - 1 do
-    ends[p] = must(topic:latest(p))
-    length, longest = length + ends[p], ends[p] > ends[longest] and p or longest
+-- Returns the sum of the log ends, and the longest partition.
+local function length_of(log_ends)
+  local length, longest = 0, 0
+  for p = 0, #log_ends do
+    length = length + log_ends[p]
+    if log_ends[p] > log_ends[longest] then longest = p end
   end
-  local mark = ("%.0f"):format(length + added) .. witness_in(topic, longest, ends[longest])
-  return mark, old ~= nil and matches(topic, ends, length, old)
+  return length, longest
+end
+
+-- No other record came between the mark's record and its offset. In a refilled topic one may, even
+-- if the mark's own offset has only the marker of a transaction.
+local function has_position(log, at)
+  function log.digest_at(offset)
+    local fingerprint = partitions.last_record(log, offset, at.offset)
+    return fingerprint and fingerprint.digest
+  end
+  return not partitions.is_other_log(position.check(at, log))
+end
+
+-- The old mark is checked last, so that the new one is of the same topic.
+local function measure(topic, id, old, added)
+  local log_ends = ends.of_topic(topic)
+  local length, longest = length_of(log_ends)
+  local log = partitions.log_of(topic, longest)
+  local at = { offset = log_ends[longest], topic_id = id }
+  at.fingerprints = { last_record_before(log, at.offset) }
+  local mark = { length = length + added, partition = longest, at = at }
+  if not old or length < old.length or not log_ends[old.partition] then return mark, false end
+  if old.partition ~= longest then log = partitions.log_of(topic, old.partition) end
+  log.topic_id = id
+  return mark, has_position(log, old.at)
+end
+
+--- Returns the mark for the next commit, and whether the topic is that of the old mark.
+---@param topic sediment.topic
+---@param old_text? string
+---@param count_added fun(): integer the records that the next commit appends
+---@param trusts_id boolean an unchanged id is enough, although the topic may have lost records
+---@return string mark
+---@return boolean is_same_topic
+function topic_marks.update(topic, old_text, count_added, trusts_id)
+  local old, id = old_text and decode(old_text), partitions.topic_id(topic)
+  local has_same_id = old ~= nil and id ~= nil and old.at.topic_id == id
+  if ends.is_local(topic) then
+    return encode { length = 0, partition = 0, at = { offset = 0, topic_id = id } }, has_same_id
+  end
+  if has_same_id and trusts_id then return old_text --[[@as string]], true end
+  local mark, is_same = measure(topic, id, old, count_added())
+  return encode(mark), is_same
 end
 
 --- Whether the mark would accept any topic that is long enough.
----@param mark string
+---@param text string
 ---@return boolean
-function marks.lacks_witness(mark) return mark:find "^%d+$" ~= nil end
+function topic_marks.is_weak(text)
+  local at = decode(text).at
+  return not (at.topic_id or at.fingerprints and at.fingerprints[1])
+end
 
-return marks
+return topic_marks

@@ -5,8 +5,6 @@ local errors = require "sediment.base.errors"
 local pending = require "sediment.topic.pending"
 local transient = require "sediment.base.transient"
 
-local must = errors.must
-
 local FAILED = "append_async failed: "
 local FOREIGN_CALLBACK = "an on_done of the program has raised an error: "
 
@@ -101,11 +99,10 @@ local function repeat_failed(self)
     local p = self.failed[1]
     local call = p.call
     local offset, second, code = call.topic:append(call.key, call.value, call.options)
-    if not offset then return nil, FAILED .. second, code end
+    if not offset then errors.fail(code, FAILED .. second) end
     pending.dismiss(table.remove(self.failed, 1))
     p[1], p[2], p[3], p.call = offset, second, nil, nil
   end
-  return true
 end
 
 --- Wraps on_record, to learn which record each append belongs to.
@@ -113,7 +110,7 @@ end
 ---@return function
 function Appends:watch(on_record)
   return function(record, state)
-    if self.failed[1] then must(repeat_failed(self)) end
+    if self.failed[1] then repeat_failed(self) end
     self.records = self.records + 1
     self.record = self.records
     on_record(record, state)
@@ -146,18 +143,14 @@ local function call_callbacks(self)
   if first then self.notify(FOREIGN_CALLBACK .. tostring(first[1])) end
 end
 
---- Waits for the appends in flight. Fails if one has failed that the script was not notified of.
----@return true?, string?, string?
+--- Waits for the appends in flight. Raises if one has failed that the script was not notified of.
+---@return true
 function Appends:confirm()
-  while next(self.in_flight) do
-    local done, message, code = pending.await((next(self.in_flight)))
-    if not done then return nil, message, code end
-  end
+  while next(self.in_flight) do errors.must(pending.await((next(self.in_flight)))) end
   call_callbacks(self)
-  local done, message, code = repeat_failed(self)
-  if not done then return nil, message, code end
+  repeat_failed(self)
   for _, p in ipairs(self.failed) do
-    if p.untold then return nil, FAILED .. p[2], p[3] end
+    if p.untold then errors.fail(p[3], FAILED .. p[2]) end
   end
   self.failed = {}
   return true

@@ -135,7 +135,8 @@ end
 
 -- The locks would otherwise keep the store open until the job is collected.
 local function on_store_close(self)
-  if self.run and self.run.committer.file then self.run.committer.file:close() end
+  local storage = self.run and self.run.storage
+  if storage then storage:close() end
   unlock(self)
 end
 
@@ -215,7 +216,7 @@ local function open_run(self)
   if self.life.scheduler then offsets.of_group(self.store, self.script.group):prepare(true) end
   self.appends = new_appends(self)
   local run
-  run, message, code = runner.open(self.script, options_of(self), new_host(self))
+  run, message, code = errors.catch(runner.open, self.script, options_of(self), new_host(self))
   if code == "busy" then -- `sediment run` has the group.
     end_run(self)
     unlock(self)
@@ -228,7 +229,7 @@ local function open_run(self)
 end
 
 local function begin_first_run(self)
-  must(self.run:begin())
+  self.run:begin()
   if self.script.exactly_once then watch_outer_writes(self.run, self.script) end
   self.has_started, self.applied_from = true, text_of(self.options.from)
 end
@@ -247,7 +248,7 @@ end
 local function has_reached(self, goal)
   local run = self.run
   if run and not run:is_settled() then return false end
-  local positions = run and must(run.source:positions()) or {}
+  local positions = run and run.source:positions() or {}
   if ends.reached(goal, positions) then return true end
   if run and not run.source.group then return false end
   return ends.reached(goal, ends.with_commits(self.store, self.script.group, positions))
@@ -256,29 +257,49 @@ end
 -- A program that calls run(0) from its own loop must keep up with its input.
 local function take_steps(run, until_ms, wait_ms)
   local now = core.monotonic_ms()
-  if not until_ms or until_ms > now + LEAST_MS then return must(run:step(until_ms, wait_ms)) end
+  if not until_ms or until_ms > now + LEAST_MS then return run:step(until_ms, wait_ms) end
   repeat
     local before = run.counts.records
-    must(run:step(now + LEAST_MS, math.min(wait_ms or LEAST_MS, until_ms - core.monotonic_ms())))
+    run:step(now + LEAST_MS, math.min(wait_ms or LEAST_MS, until_ms - core.monotonic_ms()))
   until run.counts.records == before or core.monotonic_ms() >= now + LEAST_MS
 end
 
+-- A pass ends once the job has committed all that its input had when the pass began.
+local function begin_pass(self)
+  local topics = self.run and self.run.source.topics or errors.catch(input_topics, self)
+  if not topics then return end
+  self.goal, self.passes = ends.of(topics), self.passes + 1
+  if self.run then self.run:distrust_inputs() end
+end
+
+local function end_pass_if_reached(self)
+  local run = self.run
+  if self.retry.message or not has_reached(self, self.goal) then return end
+  if run then
+    run:commit()
+    run:verify_inputs()
+    if not run:is_settled() then return end
+  end
+  self.goal, self.completed = nil, self.passes
+end
+
+-- Returns the pause before the next step.
 local function work(self, is_awaited, until_ms)
   if not self.run then open_run(self) end
-  if self.run and not self.has_started then begin_first_run(self) end
-  if self.run then announce(self) end
-  local run, is_new = self.run, is_awaited and not self.goal
-  if is_new then
-    local topics = run and run.source.topics or errors.catch(input_topics, self)
-    self.goal, self.passes = topics and ends.of(topics), self.passes + (topics and 1 or 0)
+  local run, begins_pass = self.run, is_awaited and not self.goal
+  if run then
+    if not self.has_started then begin_first_run(self) end
+    announce(self)
   end
-  if run then take_steps(run, until_ms, is_new and 1 or self.goal and AWAITED_MS) end
-  if run and not run.recovers_at then set_state(self, "running") end
-  if self.goal and not self.retry.message and has_reached(self, self.goal) then
-    if run then must(run:commit()) end
-    if not run or run:is_settled() then self.goal, self.completed = nil, self.passes end
+  if begins_pass then begin_pass(self) end
+  if run then
+    local wait_ms = self.goal and AWAITED_MS
+    take_steps(run, until_ms, begins_pass and 1 or wait_ms)
+    if not run.recovers_at then set_state(self, "running") end
   end
-  return run and 0 or is_awaited and AWAITED_MS or STANDBY_MS
+  if self.goal then end_pass_if_reached(self) end
+  if run then return 0 end
+  return is_awaited and AWAITED_MS or STANDBY_MS
 end
 
 local function prepare_retry(self)
@@ -348,7 +369,7 @@ end
 function Engine:rest()
   if self.retry.message then return nil end -- Its pause continues.
   return perform(self, function()
-    if self.run then must(self.run:commit()) end
+    if self.run then self.run:commit() end
     return 0
   end)
 end
@@ -368,7 +389,7 @@ function Engine:close()
     local run = not self.life.closed and self.run
     if run and run.recovers_at then
       run:abandon()
-    elseif run and must(run:finish()) then
+    elseif run and run:finish() then
       errors.fail("resync", "the job has to start again, so its last output was not committed")
     end
     end_run(self)

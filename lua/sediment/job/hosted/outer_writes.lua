@@ -34,7 +34,7 @@ local function sum_of(topic) return (select(2, pcall(core.bounds_sum, topic))) e
 return function(run, script)
   local topics, seen = {}, {}
   collect(script.on_record, DEPTH, seen, topics)
-  for _, window in ipairs(run.committer.windows.list) do
+  for _, window in ipairs(run.output.windows.list) do
     collect(window.on_close, DEPTH, seen, topics)
     collect(window.on_late, DEPTH, seen, topics)
   end
@@ -52,5 +52,5 @@ return function(run, script)
       return first, second
     end
   end
-  run.call, run.committer.close_window = watched(run.call), watched(run.committer.close_window)
+  run.call, run.output.close_window = watched(run.call), watched(run.output.close_window)
 end

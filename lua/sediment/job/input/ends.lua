@@ -1,5 +1,4 @@
--- Where a job's inputs end at one moment, and whether it has got there. Failures are raised as
--- error objects.
+-- Where a job's inputs end at one moment, and whether it has got there.
 local errors = require "sediment.base.errors"
 
 local must = errors.must
@@ -8,14 +7,32 @@ local ends = {}
 
 ---@alias sediment.job.offsets table<string, table<integer, integer>>
 
+local NONE = {}
+
+---@param topic sediment.topic
+---@return boolean
+function ends.is_local(topic) return getmetatable(topic).__name ~= "sediment.kafka.topic" end
+
+--- A cluster is asked for all partitions at once.
+---@param topic sediment.topic
+---@param count? integer of partitions, if it is known
+---@return table<integer, integer>
+function ends.of_topic(topic, count)
+  local by_partition = {}
+  count = count or must(topic:partitions())
+  if ends.is_local(topic) then
+    for p = 0, count - 1 do by_partition[p] = must(topic:latest(p)) end
+    return by_partition
+  end
+  local list = must(require("sediment.kafka.core").ends(topic, count, true))
+  return table.move(list, 1, count, 0, by_partition)
+end
+
 ---@param topics table<string, sediment.topic>
 ---@return sediment.job.offsets
 function ends.of(topics)
   local all = {}
-  for name, topic in pairs(topics) do
-    all[name] = {}
-    for p = 0, must(topic:partitions()) - 1 do all[name][p] = must(topic:latest(p)) end
-  end
+  for name, topic in pairs(topics) do all[name] = ends.of_topic(topic) end
   return all
 end
 
@@ -25,23 +42,25 @@ end
 ---@return boolean
 function ends.reached(goal, positions)
   for name, partitions in pairs(goal) do
+    local offsets = positions[name] or NONE
     for p, log_end in pairs(partitions) do
-      if ((positions[name] or {})[p] or 0) < log_end then return false end
+      if (offsets[p] or 0) < log_end then return false end
     end
   end
   return true
 end
 
---- The offsets that a group has committed, and for the other partitions those of `known`.
+--- Adds a group's committed offsets for the partitions that `known` lacks, and returns that.
 ---@param store sediment.store
----@param group string
----@param known sediment.job.offsets it is changed
+---@param name string
+---@param known sediment.job.offsets
 ---@return sediment.job.offsets
-function ends.with_commits(store, group, known)
-  local found, message, code = store:group(group)
-  for name, commits in pairs(code == "not_found" and {} or must(found, message, code).offsets) do
-    known[name] = known[name] or {}
-    for p, commit in pairs(commits) do known[name][p] = known[name][p] or commit.offset end
+function ends.with_commits(store, name, known)
+  local group, message, code = store:group(name)
+  if code == "not_found" then return known end
+  for topic, commits in pairs(must(group, message, code).offsets) do
+    known[topic] = known[topic] or {}
+    for p, commit in pairs(commits) do known[topic][p] = known[topic][p] or commit.offset end
   end
   return known
 end

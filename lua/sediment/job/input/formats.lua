@@ -1,5 +1,6 @@
 -- Applies a script's `key_format` and `format`. The record buffer keeps the bytes, so dead letters
 -- and checkpoints have those.
+local errors = require "sediment.base.errors"
 local records = require "sediment.format.records"
 local sources = require "sediment.job.input.source"
 
@@ -27,20 +28,19 @@ function formats.apply(script, store, partition)
 end
 
 --- Fetches the schemas of some records of a span. Returns the index of the last record that has
---- them, or nil, message, code if the first has not.
+--- them.
 ---@param chosen sediment.format.records
 ---@param buffer any
 ---@param span table
 ---@param first integer
 ---@param last integer
----@return integer?, string?, string?
+---@return integer
 function formats.fetch(chosen, buffer, span, first, last)
   for i = first, last do
     local record = buffer:record(i, span.topic, span.partition)
     if not chosen:is_ready(record) then
       if i > first then return i - 1 end
-      local done, message, code = chosen:fetch(record)
-      if not done then return nil, message, code end
+      errors.must(chosen:fetch(record))
     end
   end
   return last

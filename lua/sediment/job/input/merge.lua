@@ -5,11 +5,11 @@
 -- An empty queue may hide an older record: the merge reads until the partition is drained and, when
 -- following, holds the other records until `idle_ms` after it saw them in their logs.
 local core = require "sediment.core"
+local ends = require "sediment.job.input.ends"
 local errors = require "sediment.base.errors"
 local record_size = require "sediment.topic.record_size"
 
 local must = errors.must
-local catch = errors.catch
 
 local TOTAL_BYTES, QUEUE_MIN, QUEUE_MAX = 32 * 1024 * 1024, 16 * 1024, 4 * 1024 * 1024
 local POLL_MAX = 500
@@ -49,6 +49,8 @@ end
 
 -- The queues of partitions that went to another member are dropped.
 local function refresh(self)
+  local assigned = self.inner:assigned()
+  if assigned == self.last_assigned then return end
   local held, queues = must(self.consumer:assignment()), {}
   for topic in pairs(self.ranks) do
     local kept = {}
@@ -58,7 +60,7 @@ local function refresh(self)
     end
     self.by_topic[topic] = kept
   end
-  self.queues = queues
+  self.queues, self.last_assigned = queues, assigned
   self.capacity = math.max(QUEUE_MIN, math.min(QUEUE_MAX, TOTAL_BYTES / math.max(1, #queues)))
 end
 
@@ -86,8 +88,9 @@ end
 
 -- Whether the partition must be polled before its place in the order is known.
 local function is_unknown(queue)
-  return queue.first > queue.dated and not queue.drained
-    and not (queue.paused and queue.first <= queue.last)
+  if queue.drained or queue.first <= queue.dated then return false end
+  local is_full = queue.paused and queue.first <= queue.last
+  return not is_full
 end
 
 local function poll(self, timeout_ms)
@@ -136,16 +139,20 @@ end
 -- A run that does not follow ignores the records that came after its start.
 local function has_head(self, queue)
   local head = queue.records[queue.first]
-  return head and (self.follow or head.offset < (self.ends[queue.topic][queue.partition] or 0))
+  if not head then return false end
+  return self.follow or head.offset < (self.ends[queue.topic][queue.partition] or 0)
 end
 
 -- Returns a heap of the queues that have a record, or nil if a partition must be polled first.
 local function candidates(self)
   local heap, is_complete = {}, true
   for _, queue in ipairs(self.queues) do
-    if queue.paused and queue.bytes < self.capacity / 2 then set_paused(self, queue, false) end
-    if has_head(self, queue) then heap[#heap + 1] = queue end
-    if is_unknown(queue) then is_complete = false end
+    local is_idle = queue.drained and queue.first > queue.last and not queue.paused
+    if not is_idle then
+      if queue.paused and queue.bytes < self.capacity / 2 then set_paused(self, queue, false) end
+      if has_head(self, queue) then heap[#heap + 1] = queue end
+      if is_unknown(queue) then is_complete = false end
+    end
   end
   if not is_complete then return nil end
   for at = math.floor(#heap / 2), 1, -1 do sift_down(heap, at) end
@@ -160,7 +167,7 @@ local function deliver(self, heap, max)
     local may_wait = self.follow and #heap < #self.queues
     if not record or may_wait and record.offset >= queue.released then break end
     local key, value, headers = record.key, record.value, record.headers
-    must(nil, select(2, buffer:add(record.offset, key, value, record.timestamp, headers)))
+    must(buffer:add(record.offset, key, value, record.timestamp, headers))
     queue.records[queue.first], queue.first = nil, queue.first + 1
     queue.bytes = queue.bytes - record_size(key, value, headers)
     if not span or span.topic ~= queue.topic or span.partition ~= queue.partition then
@@ -180,10 +187,14 @@ end
 
 -- One wait covers all that the logs hold, so an idle partition does not slow down a backlog.
 local function begin_wait(self)
+  local log_ends = {}
   for _, queue in ipairs(self.queues) do
-    local tail = queue.records[queue.last]
-    local log_end = tail and must(self.topics[queue.topic]:latest(queue.partition))
-    queue.seen = tail and math.max(log_end, tail.offset + 1)
+    local tail, topic = queue.records[queue.last], queue.topic
+    queue.seen = nil
+    if tail then
+      log_ends[topic] = log_ends[topic] or ends.of_topic(self.topics[topic])
+      queue.seen = math.max(log_ends[topic][queue.partition] or 0, tail.offset + 1)
+    end
   end
   self.wait_until = core.monotonic_ms() + self.idle_ms
 end
@@ -195,7 +206,7 @@ local function end_wait(self)
   self.wait_until = nil
 end
 
-local function read(self, max, timeout_ms)
+function Merge:read(max, timeout_ms)
   local deadline, has_waited = core.monotonic_ms() + timeout_ms, false
   self.buffer:clear()
   while not core.caught_signal() do
@@ -220,46 +231,34 @@ local function read(self, max, timeout_ms)
   return {}
 end
 
-function Merge:read(max, timeout_ms) return catch(read, self, max, timeout_ms) end
-
 --- Like `read` in a run that does not follow, with the given ends of the partitions.
-function Merge:read_before(ends, max)
+function Merge:read_before(log_ends, max)
   local follow = self.follow
-  self.follow, self.ends = false, ends
-  local spans, message, code = self:read(max, 0)
+  self.follow, self.ends = false, log_ends
+  local spans, message, code = errors.catch(self.read, self, max, 0)
   self.follow, self.ends = follow, nil
-  for _, queue in ipairs(spans and not spans[1] and self.queues or {}) do queue.drained = false end
-  return spans, message, code
+  if must(spans, message, code)[1] then return spans end
+  for _, queue in ipairs(self.queues) do queue.drained = false end
+  return spans
 end
 
 -- Records that are still queued do not count as read.
 function Merge:positions()
-  local positions, message, code = self.inner:positions()
-  for topic, partitions in pairs(positions or {}) do
+  local positions = self.inner:positions()
+  for topic, partitions in pairs(positions) do
     for p, offset in pairs(partitions) do
       local queue = self.by_topic[topic][p]
       local head = queue and queue.records[queue.first]
       if head then partitions[p] = math.min(offset, head.offset) end
     end
   end
-  return positions, message, code
+  return positions
 end
 
-function Merge:moved()
-  local list = {}
-  for topic, partitions in pairs(self:positions() or {}) do
-    for p, offset in pairs(partitions) do
-      list[#list + 1] = { topic = topic, partition = p, offset = offset }
-    end
-  end
-  return list
-end
+Merge.moved = Merge.positions
 
 function Merge:commit(handled)
-  local message, code
-  if self.group and not handled then handled, message, code = self:positions() end
-  if message then return nil, message, code end
-  return self.inner:commit(handled)
+  if self.group then self.inner:commit(handled or self:positions()) end
 end
 
 local function forget(self, queue)
@@ -279,7 +278,7 @@ function Merge:seek_partition(topic, p, offset)
 end
 
 -- The merge decides which partitions are read, and an empty read is its only end.
-function Merge.pause() return true end
+function Merge.pause() end
 function Merge.is_done() return false end
 
 ---@param inner table a source of a store

@@ -1,144 +1,195 @@
--- Describes the partitions that a checkpointed run reads, and decides whether a saved position in
--- one is still valid. Failures are raised as error objects.
+-- Describes the partitions that a job reads, and says why a saved position in one is not valid.
+local lazy = require "sediment.base.lazy"
+
+local bytes = require "sediment.base.bytes"
+local cluster_deletions = lazy.require "sediment.kafka.table.deletions"
 local core = require "sediment.core"
+local ends = require "sediment.job.input.ends"
 local errors = require "sediment.base.errors"
+local position = require "sediment.topic.position"
 
 local must = errors.must
 
-local inputs = {}
+local partitions = { RECREATED = "topic '%s' was deleted and recreated" }
 
----@class sediment.checkpoint.input
+local LOG_START = -1 -- as a time
+
+local function kafka_core() return require "sediment.kafka.core" end
+
+---@class sediment.job.log: sediment.position.log
+---@field records fun(from: integer, to: integer): function
+
+---@class sediment.job.partition: sediment.job.log
 ---@field name string such as "prices-0"
 ---@field topic string
 ---@field partition integer
----@field id? string the topic id, where it is known
----@field start integer
----@field log_end integer
 ---@field floor integer no tombstone after this offset is known to have been removed
----@field compacted boolean
----@field records fun(from: integer, to: integer): function
 ---@field is_overdue? fun(age_ms: number): boolean stands in for the purge floor on a cluster
 
----@class sediment.checkpoint.position
----@field offset integer the next offset to read
----@field floor integer the purge floor that the state already accounts for
----@field first? integer the log start when the state was empty; 0 by default
----@field id? string
----@field witness? { offset: integer, digest: string } a record that identifies the log
+--- Looks a partition up in a map by topic and number.
+---@param map table<string, table<integer, any>>
+---@param of { topic: string, partition: integer }
+---@return any
+function partitions.find(map, of) return map[of.topic] and map[of.topic][of.partition] end
 
----@param log any a topic or a standalone partition
+---@param map table<string, table<integer, any>>
+---@param topic string
 ---@param p integer
-local function records_of(log, p)
-  return function(from, to)
-    return log:records { partition = p, from = from, to = to, isolation = "uncommitted" }
-  end
+---@param value any
+function partitions.set(map, topic, p, value)
+  map[topic] = map[topic] or {}
+  map[topic][p] = value
 end
 
-inputs.records_of = records_of
+-- ---- describing ----
 
----@param input table
+--- In hexadecimal. A cluster is asked each time, and may report none.
 ---@param topic sediment.topic
-local function describe_on_cluster(input, topic)
-  local p = input.partition
-  input.start, input.log_end, input.floor = must(topic:earliest(p)), must(topic:latest(p)), -1
-  function input.is_overdue(age_ms)
-    local deletions = require "sediment.kafka.table.deletions"
-    return age_ms < 0 or must(deletions.missed(topic, core.monotonic_ms() - age_ms))
+---@return string?
+function partitions.topic_id(topic)
+  if ends.is_local(topic) then return bytes.hex(core.topic_id(topic)) end
+  local id = must(kafka_core().topic_id(topic))
+  return id and bytes.hex(id) or nil
+end
+
+--- The fingerprint of the last record in a range of offsets, if that has one.
+---@param log sediment.job.log
+---@param from integer
+---@param to integer
+---@return sediment.fingerprint?
+function partitions.last_record(log, from, to)
+  local last
+  for offset, key, value, timestamp, headers in log.records(from, to) do
+    last = { offset = offset, key = key, value = value, timestamp = timestamp, headers = headers }
   end
+  return last and position.fingerprint(last)
+end
+
+-- `handle` is a topic or a standalone partition.
+local function new_log(handle, p, start, log_end)
+  local log = { start = start, log_end = log_end, may_have_gaps = true }
+  function log.records(from, to)
+    return handle:records { partition = p, from = from, to = to, isolation = "uncommitted" }
+  end
+  function log.digest_at(offset)
+    local fingerprint = partitions.last_record(log, offset, offset + 1)
+    return fingerprint and fingerprint.digest
+  end
+  return log
+end
+
+--- One partition, without its topic's id.
+---@param topic sediment.topic
+---@param p integer
+---@return sediment.job.log
+function partitions.log_of(topic, p)
+  if ends.is_local(topic) then
+    return new_log(topic, p, must(topic:earliest(p)), must(topic:latest(p)))
+  end
+  local start, log_end, code = kafka_core().bounds(topic, p)
+  return new_log(topic, p, must(start, log_end, code), log_end)
+end
+
+local function local_logs(topic)
+  local logs = {}
+  for p = 0, must(topic:partitions()) - 1 do
+    local start, log_end, floor = core.bounds(topic, p)
+    logs[p + 1] = new_log(topic, p, must(start, log_end, floor), log_end)
+    logs[p + 1].floor = floor
+  end
+  return logs
+end
+
+local function cluster_logs(topic)
+  local function is_overdue(age_ms)
+    return age_ms < 0 or must(cluster_deletions.missed(topic, core.monotonic_ms() - age_ms))
+  end
+  local count, logs = must(topic:partitions()), {}
+  local starts = must(kafka_core().offsets_at(topic, count, LOG_START))
+  for i, log_end in ipairs(must(kafka_core().ends(topic, count, true))) do
+    logs[i] = new_log(topic, i - 1, starts[i], log_end)
+    logs[i].floor, logs[i].is_overdue = -1, is_overdue
+  end
+  return logs
+end
+
+local function may_be_compacted(topic)
+  local config, message, code = topic:config()
+  if code == "unauthorized" then return true end
+  return tostring(must(config, message, code)["cleanup.policy"]):find "compact" ~= nil
 end
 
 ---@param store sediment.store
 ---@param names string[]
----@param is_cluster boolean
----@return sediment.checkpoint.input[]
-function inputs.of_store(store, names, is_cluster)
+---@param is_cluster? boolean
+---@return sediment.job.partition[]
+function partitions.of_store(store, names, is_cluster)
   local list = {}
   for _, name in ipairs(names) do
     local topic = must(store:topic(name))
-    local config, message, code = topic:config()
-    if code ~= "unauthorized" then must(config, message, code) end
-    local compacted = not config or tostring(config["cleanup.policy"]):find "compact" ~= nil
-    for p = 0, must(topic:partitions()) - 1 do
-      local input = {
-        name = name .. "-" .. p, topic = name, partition = p, compacted = compacted,
-        records = records_of(topic, p),
-      }
-      if is_cluster then
-        describe_on_cluster(input, topic)
-      else
-        input.id = core.topic_id(topic)
-        input.start, input.log_end, input.floor = core.bounds(topic, p)
-        must(input.start, input.log_end, input.floor)
-      end
+    local id, is_compacted = partitions.topic_id(topic), may_be_compacted(topic)
+    local logs = is_cluster and cluster_logs(topic) or local_logs(topic)
+    for i, input in ipairs(logs) do
+      input.name, input.topic, input.partition = ("%s-%d"):format(name, i - 1), name, i - 1
+      input.topic_id, input.may_have_gaps = id, is_compacted
       list[#list + 1] = input
     end
   end
   return list
 end
 
----@param path string
----@return string?
 local function read_file(path)
   local file = io.open(path, "rb")
   if not file then return nil end
-  local bytes = file:read "*a"
+  local text = file:read "*a"
   file:close()
-  return bytes
+  return text
 end
 
 --- A broker keeps no purge floor, so any offset that its cleaner has passed counts as purged.
----@param dir string
+---@param path string
 ---@param source { handle: any, topic: string, partition: integer }
----@return sediment.checkpoint.input[]
-function inputs.of_directory(dir, source)
+---@return sediment.job.partition[]
+function partitions.of_directory(path, source)
+  local dir = core.real_path(path) or path
   local stats = must(source.handle:stats()).partitions[0]
   local line = ("\n%s %d (%%d+)"):format(source.topic:gsub("%p", "%%%0"), source.partition)
   local cleaned = (read_file(dir .. "/../cleaner-offset-checkpoint") or ""):match(line)
-  local floor = stats.purge_floor
-  if cleaned and not read_file(dir .. "/sediment.state") then floor = tonumber(cleaned) - 1 end
-  return { {
-    name = source.topic .. "-" .. source.partition, topic = source.topic,
-    partition = source.partition,
-    id = (read_file(dir .. "/partition.metadata") or ""):match "topic_id: (%S+)",
-    start = stats.log_start_offset, log_end = stats.log_end_offset, floor = floor,
-    compacted = cleaned ~= nil, records = records_of(source.handle, 0),
-  } }
+  local id = (read_file(dir .. "/partition.metadata") or ""):match "topic_id: (%S+)"
+  local input = new_log(source.handle, 0, stats.log_start_offset, stats.log_end_offset)
+  input.name = source.topic .. "-" .. source.partition
+  input.topic, input.partition = source.topic, source.partition
+  input.topic_id, input.may_have_gaps = id and bytes.hex(id), cleaned ~= nil
+  local is_brokers = cleaned and not read_file(dir .. "/sediment.state")
+  input.floor = is_brokers and tonumber(cleaned) - 1 or stats.purge_floor
+  return { input }
 end
 
----@param record table
----@return { offset: integer, digest: string }
-function inputs.witness(record)
-  return { offset = record.offset, digest = core.digest("", { record }, true) }
-end
+-- ---- checking ----
 
----@param positions table<string, table<integer, sediment.checkpoint.position>>
----@param of { topic: string, partition: integer }
----@return sediment.checkpoint.position?
-function inputs.position(positions, of) return (positions[of.topic] or {})[of.partition] end
-
---- The lowest purge floor at which a tombstone may have been missed.
----@param position sediment.checkpoint.position
----@return integer
-function inputs.checked(position) return math.max(position.offset, position.floor + 1) end
-
---- With `to`, the witness was the last record before that offset.
----@param input { start: integer, log_end: integer, compacted: boolean, records: function }
----@param witness? { offset: integer, digest: string, to?: integer }
+---@param verdict sediment.position.verdict
 ---@return boolean
-function inputs.is_same_log(input, witness)
-  if not witness or witness.offset < input.start then return true end
-  if witness.offset >= input.log_end then return false end
-  local same, to = input.compacted, math.min(witness.to or witness.offset + 1, input.log_end)
-  for _, key, value, timestamp, headers in input.records(witness.offset, to) do
-    local record = { key = key, value = value, timestamp = timestamp, headers = headers }
-    same = inputs.witness(record).digest == witness.digest
-  end
-  return same
+function partitions.is_other_log(verdict) return verdict == "replaced" or verdict == "rewound" end
+
+--- Returns why a position belongs to another log, or nil if it is in this one.
+---@param input sediment.job.partition
+---@param at sediment.position
+---@return string?
+function partitions.replaced(input, at)
+  if not partitions.is_other_log(position.check(at, input)) then return nil end
+  local has_new_id = at.topic_id and input.topic_id and at.topic_id ~= input.topic_id
+  if has_new_id then return partitions.RECREATED:format(input.topic) end
+  return input.name .. " was truncated or recreated"
 end
 
----@param input sediment.checkpoint.input
----@param from integer
+--- Whether a log with another id has the last record that was read, as after a migration.
+---@param input sediment.job.partition
+---@param at sediment.position
 ---@return boolean
+function partitions.is_copy(input, at)
+  return position.check({ offset = at.offset, fingerprints = at.fingerprints }, input) == "same"
+end
+
 local function has_gaps(input, from)
   for offset in input.records(from, input.log_end) do
     if offset ~= from then break end
@@ -148,54 +199,59 @@ local function has_gaps(input, from)
 end
 
 --- Returns why the log lacks a record from `first` on, or nil if it has them all.
----@param input sediment.checkpoint.input
+---@param input sediment.job.partition
 ---@param first integer
 ---@param compaction_counts boolean
 ---@return string?
-function inputs.loss(input, first, compaction_counts)
+function partitions.loss(input, first, compaction_counts)
   if input.start > first then
     return ("offsets %.0f to %.0f of %s were deleted"):format(first, input.start - 1, input.name)
   end
-  if compaction_counts and has_gaps(input, math.max(first, input.start)) then
+  if compaction_counts and has_gaps(input, first) then
     return input.name .. " was compacted, and the script has rebuild = false"
   end
 end
 
---- Returns why a position belongs to another log, or nil if it is in this one.
----@param input sediment.checkpoint.input
----@param position sediment.checkpoint.position
----@return string?
-function inputs.replaced(input, position)
-  if position.id and position.id ~= input.id then
-    return ("topic '%s' was deleted and recreated"):format(input.topic)
-  end
-  if position.offset > input.log_end or not inputs.is_same_log(input, position.witness) then
-    return input.name .. " was truncated or recreated"
-  end
+--- Unlike a table, a job keeps what it has read below the log start, so all tombstones count.
+---@param input sediment.job.partition
+---@param at sediment.position
+---@return boolean
+function partitions.is_purged(input, at)
+  return position.is_purged(position.first_unchecked(at), 0, input.log_end, input.floor)
+end
+
+--- A purge floor before the position says nothing.
+---@param at sediment.position
+---@return integer?
+function partitions.floor_to_save(at)
+  if at.floor and at.floor >= at.offset then return at.floor end
+end
+
+local function may_have_missed(input, at, age_ms)
+  if partitions.is_purged(input, at) then return true end
+  if not input.may_have_gaps then return false end
+  if at.offset < input.start then return true end
+  return input.is_overdue and input.is_overdue(age_ms) and has_gaps(input, at.offset)
 end
 
 --- Returns why tombstones from a position on may be gone, or nil if none is.
----@param input sediment.checkpoint.input
----@param position sediment.checkpoint.position
+---@param input sediment.job.partition
+---@param at sediment.position
 ---@param age_ms number the time since the run was last at the end of the log
 ---@return string?
-function inputs.missed(input, position, age_ms)
-  local offset = position.offset
-  local missed = input.floor >= inputs.checked(position) or input.compacted and
-    (offset < input.start or input.is_overdue and input.is_overdue(age_ms) and
-      has_gaps(input, offset))
-  if not missed then return nil end
+function partitions.missed(input, at, age_ms)
+  if not may_have_missed(input, at, age_ms) then return nil end
   return ("resync: %s may have lost unread deletions from offset %.0f on"):format(
-    input.name, offset)
+    input.name, at.offset)
 end
 
 --- Returns why a run cannot resume at a position, or nil if it can.
----@param input sediment.checkpoint.input
----@param position sediment.checkpoint.position
+---@param input sediment.job.partition
+---@param at sediment.position
 ---@param age_ms number
 ---@return string?
-function inputs.obstacle(input, position, age_ms)
-  return inputs.replaced(input, position) or inputs.missed(input, position, age_ms)
+function partitions.obstacle(input, at, age_ms)
+  return partitions.replaced(input, at) or partitions.missed(input, at, age_ms)
 end
 
-return inputs
+return partitions

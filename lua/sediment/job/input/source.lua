@@ -1,5 +1,4 @@
--- Where records come from: topics of a store, with or without a group, or one partition's folder. Both have the same methods, which answer
--- nil, message, code when they fail:
+-- Where records come from: topics of a store, with or without a group, or one partition's folder. Both have the same methods:
 --
 --   read(max, timeout_ms)   replaces the contents of the field `buffer`, a record buffer. Returns a list of spans of it,
 --                           { topic =, partition =, first =, last = }, which is empty when there are no records
@@ -7,7 +6,7 @@
 --   commit([handled])       all that was read, or { topic = { [p] = offset } }; true without a group
 --   seek_partition(topic, p, offset), pause(topic, p, paused), resume_all()
 --   positions()             { topic = { [p] = the next offset } }
---   moved()                 { { topic =, partition =, offset = } }: at least the positions that differ from their commits
+--   moved()                 the same, with at least the positions that differ from their commits
 --   committed(topic, p)     the group's offset, if any
 --   lag()                   how many offsets are ahead
 --   note_end()              where the logs end now
@@ -17,13 +16,16 @@
 --   close()
 local check = require "sediment.base.check"
 local core = require "sediment.core"
+local ends = require "sediment.job.input.ends"
+local errors = require "sediment.base.errors"
 local Share = require "sediment.local.share"
 
 local source = {}
 
+local must = errors.must
+
 local function outside(topic, p, from, start, log_end)
-  local message = "%s-%d: offset %.0f is out of range; the log spans %.0f to %.0f"
-  return nil, message:format(topic, p, from, start, log_end), "offset_out_of_range"
+  errors.fail("offset_out_of_range", "%s-%d: offset %.0f is out of range; the log spans %.0f to %.0f", topic, p, from, start, log_end)
 end
 
 -- --------------------------------------------------------------------------------------------------------------------------- of a store
@@ -31,18 +33,11 @@ end
 local Stored = {}
 Stored.__index = Stored
 
--- Calls f(topic's name, partition) for each that is this consumer's, until one fails.
+-- Calls f(topic's name, partition) for each that is this consumer's.
 local function each(self, f)
-  local held, message, code = self.consumer:assignment()
-  if not held then return nil, message, code end
-  for name, partitions in pairs(held) do
-    for _, p in ipairs(self.only or partitions) do
-      local done
-      done, message, code = f(name, p)
-      if not done then return nil, message, code end
-    end
+  for name, partitions in pairs(must(self.consumer:assignment())) do
+    for _, p in ipairs(self.only or partitions) do f(name, p) end
   end
-  return true
 end
 
 local QUIET_MS = 5000
@@ -52,7 +47,7 @@ local WAITS = "group '%s' is waiting for its members; a killed member is removed
 -- Opens a consumer. On a cluster a group waits for a member that was killed until its session is over; the host is notified. What waits
 -- runs Lua now and then, where a hook sees signals.
 local function join(store, options, host)
-  if not (host and host.catches_signals) then return store:consumer(options) end
+  if not (host and host.catches_signals) then return must(store:consumer(options)) end
   local began, told = core.monotonic_ms(), not options.group
   local function look()
     if host.should_stop() then
@@ -66,22 +61,17 @@ local function join(store, options, host)
   debug.sethook(look, "", 10)
   local ok, consumer, message, code = pcall(store.consumer, store, options)
   debug.sethook()
-  if not ok and consumer == ENDED then return nil, "ended by a signal", "signal" end
+  if not ok and consumer == ENDED then errors.fail("signal", "ended by a signal") end
   if not ok then error(consumer, 0) end
-  return consumer, message, code
+  return must(consumer, message, code)
 end
 
 --- Of topics of a store; `options` are those of store:consumer. A job's `host` can end the wait for a group.
 function source.of_store(store, options, host)
   local self = setmetatable({ topics = {}, ends = {}, unfinished = {}, buffer = core.buffer(), group = options.group }, Stored)
   self.is_local = check.is_local_store(store)
-  local message, code
-  for _, name in ipairs(options.topics) do
-    self.topics[name], message, code = store:topic(name)
-    if not self.topics[name] then return nil, message, code end
-  end
-  self.consumer, message, code = join(store, options, host)
-  if not self.consumer then return nil, message, code end
+  for _, name in ipairs(options.topics) do self.topics[name] = must(store:topic(name)) end
+  self.consumer = join(store, options, host)
   self.consumer.backend:read_into(self.buffer)
   return self
 end
@@ -90,53 +80,67 @@ function Stored:read(max, timeout_ms)
   self.buffer:clear()
   local spans, message, code = self.consumer:poll { max = max, timeout_ms = timeout_ms }
   if not spans then self.buffer:clear() end -- The consumer has taken those records back.
-  return spans, message, code
+  return must(spans, message, code)
 end
 
 function Stored:seek(from)
-  local done, message, code = each(self, function(name, p)
+  each(self, function(name, p)
     if type(from) == "number" then
       local start, log_end = self.topics[name]:earliest(p), self.topics[name]:latest(p)
-      if start and log_end and (from < start or from > log_end) then return outside(name, p, from, start, log_end) end
+      if start and log_end and (from < start or from > log_end) then outside(name, p, from, start, log_end) end
     end
-    return self.consumer:seek(name, p, from)
+    self:seek_partition(name, p, from)
   end)
-  if done then done, message, code = self:commit() end
-  return done, message, code
+  self:commit()
 end
 
-function Stored:seek_partition(name, p, offset) return self.consumer:seek(name, p, offset) end
+function Stored:seek_partition(name, p, offset) must(self.consumer:seek(name, p, offset)) end
 
 function Stored:pause(name, p, paused)
   self.paused = self.paused or paused
-  return self.consumer[paused and "pause" or "resume"](self.consumer, name, p)
+  must(self.consumer[paused and "pause" or "resume"](self.consumer, name, p))
 end
 
 function Stored:resume_all()
   self.paused = false
-  return each(self, function(name, p) return self.consumer:resume(name, p) end)
+  each(self, function(name, p) must(self.consumer:resume(name, p)) end)
 end
 
+--- The backend's list of this consumer's partitions. It is the same table until they change.
+function Stored:assigned()
+  local backend = self.consumer.backend
+  must(backend:call("assignment", 0, backend.refresh))
+  return backend:assigned()
+end
+
+-- Each commit needs these, so an idle partition must cost little. Asking for one of each topic reports a topic that was recreated.
 function Stored:positions()
-  local positions = {}
-  local done, message, code = each(self, function(name, p)
-    local offset, why, what = self.consumer:position(name, p)
-    positions[name] = positions[name] or {}
-    positions[name][p] = offset
-    return offset, why, what
-  end)
-  return done and positions, message, code
-end
-
-local function listed(self)
-  local list = {}
-  for name, partitions in pairs(self:positions() or {}) do
-    for p, offset in pairs(partitions) do list[#list + 1] = { topic = name, partition = p, offset = offset } end
+  local positions, list, name, offsets = {}, self:assigned(), nil, nil
+  for i = 1, #list do
+    local share = list[i]
+    local offset = share.position
+    if share.topic ~= name then
+      name, offset = share.topic, nil
+      offsets = positions[name] or {}
+      positions[name] = offsets
+    end
+    if not offset or share.wants_resync or share.failure then offset = must(self.consumer:position(name, share.partition)) end
+    offsets[share.partition] = offset
   end
-  return list
+  if self.only then positions[name] = { [self.only[1]] = offsets[self.only[1]] } end
+  return positions
 end
 
-function Stored:moved() return self.group and self.consumer.backend:moved() or listed(self) end
+function Stored:moved()
+  if not self.group then return self:positions() end
+  local positions = {}
+  for _, moved in ipairs(self.consumer.backend:moved()) do
+    positions[moved.topic] = positions[moved.topic] or {}
+    positions[moved.topic][moved.partition] = moved.offset
+  end
+  return positions
+end
+
 function Stored:committed(name, p) return (self.consumer:committed(name, p)) end
 
 -- Those of { topic = { [p] = offset } } that are this consumer's.
@@ -157,33 +161,23 @@ end
 -- A partition that went to another member meanwhile is read again by that one, from the last commit; what is left is committed without it.
 -- A consumer that only commits does not know of added partitions until it refreshes its assignment.
 function Stored:commit(handled)
-  if not self.group then return true end
+  if not self.group then return end
   local done, message, code = self.consumer:commit(handled)
-  if code ~= "fenced" and code ~= "unknown_partition" then return done, message, code end
-  local held
-  held, message, code = self.consumer:assignment()
-  if not held then return nil, message, code end
-  done, message, code = self.consumer:commit(handled and own(handled, held))
-  return done or code == "fenced" or nil, message, code
+  if code == "fenced" or code == "unknown_partition" then
+    local held = must(self.consumer:assignment())
+    done, message, code = self.consumer:commit(handled and own(handled, held))
+  end
+  if code ~= "fenced" then must(done, message, code) end
 end
 
+-- It is only shown, so a failure makes it nil.
 function Stored:lag()
-  local lag, message, code = self.consumer:lag()
-  if not lag then return nil, message, code end
-  return lag.total
+  local lag = self.consumer:lag()
+  return lag and lag.total
 end
 
 function Stored:note_end()
-  for name, topic in pairs(self.topics) do
-    local count, message, code = topic:partitions()
-    if not count then return nil, message, code end
-    self.ends[name] = {}
-    for p = 0, count - 1 do
-      self.ends[name][p], message, code = topic:latest(p)
-      if not self.ends[name][p] then return nil, message, code end
-    end
-  end
-  return true
+  for name, topic in pairs(self.topics) do self.ends[name] = ends.of_topic(topic) end
 end
 
 function Stored:end_at(name, p, to) self.ends[name][p] = to end
@@ -200,8 +194,7 @@ function Stored:log(name, p) return self.topics[name], p end
 -- Partitions that came later, and those that are now another member's, are not waited for.
 local function is_finished(self, name, p)
   local position, message, code = self.consumer:position(name, p)
-  if not position and code ~= "fenced" then return nil, message, code end
-  return not position or position >= (self.ends[name][p] or 0)
+  return code == "fenced" or must(position, message, code) >= (self.ends[name][p] or 0)
 end
 
 -- Usually checks one partition. When all that were unfinished have finished, it checks the current assignment again.
@@ -209,20 +202,16 @@ function Stored:is_done()
   local unfinished = self.unfinished
   while unfinished[1] do
     local last = unfinished[#unfinished]
-    local finished, message, code = is_finished(self, last[1], last[2])
-    if not finished then return finished, message, code end
+    if not is_finished(self, last[1], last[2]) then return false end
     unfinished[#unfinished] = nil
   end
-  local done, message, code = each(self, function(name, p)
-    local finished, why, what = is_finished(self, name, p)
-    if finished == false then unfinished[#unfinished + 1] = { name, p } end
-    return finished ~= nil, why, what
+  each(self, function(name, p)
+    if not is_finished(self, name, p) then unfinished[#unfinished + 1] = { name, p } end
   end)
-  if not done then return nil, message, code end
   return not unfinished[1]
 end
 
-function Stored:close() return self.consumer:close() end
+function Stored:close() must(self.consumer:close()) end
 
 -- -------------------------------------------------------------------------------------------------------------- of a partition's folder
 
@@ -232,8 +221,7 @@ Bare.__index = Bare
 -- `handle` is a topic or a standalone partition, and `index` the partition's number there. The object serves Share.take as both
 -- consumer and share.
 local function bare(handle, index, topic, p, options)
-  local start, message, code = handle:earliest(index)
-  if not start then return nil, message, code end
+  local start = must(handle:earliest(index))
   return setmetatable({
     handle = handle, index = index, topic = topic, partition = p, position = start, buffer = core.buffer(),
     uncommitted = options.isolation == "uncommitted", on_corrupt = options.on_corrupt ~= "fail" and options.on_corrupt,
@@ -249,24 +237,21 @@ end
 
 --- Of a folder. Its name, "prices-0", says what topic and partition the records are of.
 function source.of_partition(dir, options, open_partition)
-  local partition, message, code = open_partition(dir)
-  if not partition then return nil, message, code end
+  local partition = must(open_partition(dir))
   local topic, number = source.name_of(dir)
   return bare(partition, 0, topic, number, options)
 end
 
 --- Of one partition of a topic.
 function source.of_topic_partition(store, name, p, options)
-  local topic, message, code = store:topic(name)
-  local self
-  if topic then self, message, code = bare(topic, p, name, p, options) end
-  if not self or check.is_local_store(store) then return self, message, code end
-  self, message, code = source.of_store(store, { topics = { name }, isolation = options.isolation, on_corrupt = options.on_corrupt })
-  if not self then return nil, message, code end
-  local done
-  done, message, code = each(self, function(_, other) return other == p or self:pause(name, other, true) end)
+  local self = bare(must(store:topic(name)), p, name, p, options)
+  if check.is_local_store(store) then return self end
+  self = source.of_store(store, { topics = { name }, isolation = options.isolation, on_corrupt = options.on_corrupt })
+  each(self, function(_, other)
+    if other ~= p then self:pause(name, other, true) end
+  end)
   self.only = { p }
-  return done and self, message, code
+  return self
 end
 
 local MAX_BYTES = 50 * 1024 * 1024        -- as for consumer:poll
@@ -278,64 +263,50 @@ local function read_now(self, max)
   self.buffer:clear()
   if self.reader then message, code = select(3, Share.take(self, self, list, max, MAX_BYTES)) end
   if message then Share.drop_reader(self) end
-  if message and not list[1] then return nil, message, code end
+  if message and not list[1] then errors.fail(code, message) end
   return list
 end
 
 -- What may follow the last record and is none, a transaction's marker or what is not decided yet, is not worth another look: the wait is
 -- for what comes behind the end that was there before the reading.
 function Bare:read(max, timeout_ms)
-  local list, message, code = read_now(self, max)
-  if not list or #list > 0 or timeout_ms == 0 then return list, message, code end
-  local log_end
-  log_end, message, code = self.handle:latest(self.index)
-  if not log_end then return nil, message, code end
-  list, message, code = read_now(self, max)
-  if not list or #list > 0 then return list, message, code end
-  log_end, message, code = self.handle:wait(log_end, timeout_ms, self.index)
-  if not log_end and message then return nil, message, code end
+  local list = read_now(self, max)
+  if #list > 0 or timeout_ms == 0 then return list end
+  local log_end = must(self.handle:latest(self.index))
+  list = read_now(self, max)
+  if #list > 0 then return list end
+  must(self.handle:wait(log_end, timeout_ms, self.index))
   return read_now(self, max)
 end
 
 function Bare:seek(from)
-  local start, message, code = self.handle:earliest(self.index)
-  local log_end, offset
-  if start then log_end, message, code = self.handle:latest(self.index) end
-  if not log_end then return nil, message, code end
+  local start, log_end = must(self.handle:earliest(self.index)), must(self.handle:latest(self.index))
   if from == "earliest" then from = start elseif from == "latest" then from = log_end
-  elseif type(from) == "table" then
-    offset, message, code = self.handle:offset_for_time(from.time, self.index)
-    if not offset and message then return nil, message, code end
-    from = offset or log_end
-  end
-  if from < start or from > log_end then return outside(self.topic, self.partition, from, start, log_end) end
-  return Share.stand(self, from)
+  elseif type(from) == "table" then from = must(self.handle:offset_for_time(from.time, self.index)) or log_end end
+  if from < start or from > log_end then outside(self.topic, self.partition, from, start, log_end) end
+  Share.stand(self, from)
 end
 
 function Bare:seek_partition(_, _, offset) return self:seek(offset) end
 function Bare:positions() return { [self.topic] = { [self.partition] = self.position } } end
 function Bare.committed() return nil end
-Bare.moved = listed
+Bare.moved = Bare.positions
 function Bare:log() return self.handle, self.index end
 function Bare:end_at(_, _, to) self.ending = to end
 
 -- There is no group, and no other partition to read instead.
-local function succeed() return true end
-Bare.commit, Bare.pause, Bare.resume_all = succeed, succeed, succeed
+local function nothing() end
+Bare.commit, Bare.pause, Bare.resume_all = nothing, nothing, nothing
 
 function Bare:lag() return math.max(0, (self.handle:latest(self.index) or self.position) - self.position) end
 
-function Bare:note_end()
-  local message, code
-  self.ending, message, code = self.handle:latest(self.index)
-  return self.ending and true, message, code
-end
+function Bare:note_end() self.ending = must(self.handle:latest(self.index)) end
 
 function Bare:is_done() return self.position >= self.ending end
 
 function Bare:close()
   Share.drop_reader(self)
-  return not self.handle.close or self.handle:close()
+  if self.handle.close then must(self.handle:close()) end
 end
 
 return source

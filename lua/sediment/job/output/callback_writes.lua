@@ -1,9 +1,9 @@
 -- What a table's on_change writes in an exactly-once job. A table reports each change once, so
 -- those writes must outlive the failed record or aborted transaction that has updated the table.
-local reactions = {}
+local callback_writes = {}
 
 --- The part of the outbox that one call has written.
----@class sediment.job.reaction
+---@class sediment.job.callback_write
 ---@field from integer the outbox's length before it
 ---@field length integer and after it
 ---@field bytes integer
@@ -12,15 +12,16 @@ local reactions = {}
 ---@param outbox sediment.job.outbox
 ---@param on_change function
 ---@param ... any
-function reactions.call(outbox, on_change, ...)
-  local list, from, bytes = outbox.reactions, outbox.length, outbox.bytes
+function callback_writes.call(outbox, on_change, ...)
+  local list, from, bytes = outbox.callback_writes, outbox.length, outbox.bytes
   local outer = outbox.observed
   local observed = outer or {}
   outbox.observed = observed
   local ok, failure = pcall(on_change, ...)
   outbox.observed = outer
   if not ok then error(failure, 0) end
-  if list ~= outbox.reactions then list, from, bytes = outbox.reactions, 0, 0 end -- A commit.
+  local has_committed = list ~= outbox.callback_writes
+  if has_committed then list, from, bytes = outbox.callback_writes, 0, 0 end
   if outbox.length == from then return end
   for version in pairs(observed) do
     if version.is_dropped then observed[version] = nil end -- Its own transaction has aborted.
@@ -50,15 +51,15 @@ end
 ---@param outbox sediment.job.outbox
 ---@param length integer
 ---@param bytes integer
-function reactions.keep(outbox, length, bytes)
-  local list, writes, moved, to = outbox.reactions, outbox.writes, {}, length
+function callback_writes.keep(outbox, length, bytes)
+  local list, writes, moved, to = outbox.callback_writes, outbox.writes, {}, length
   for r = first_after(list, length), #list do
-    local reaction, from = list[r], to
-    for i = reaction.from + 1, reaction.length do
+    local call, from = list[r], to
+    for i = call.from + 1, call.length do
       to = to + 1
       writes[to], moved[i] = writes[i], to
     end
-    reaction.from, reaction.length, bytes = from, to, bytes + reaction.bytes
+    call.from, call.length, bytes = from, to, bytes + call.bytes
   end
   for i = to + 1, outbox.length do writes[i] = false end
   renumber(outbox.callbacks, length, moved)
@@ -70,8 +71,8 @@ end
 ---@param outbox sediment.job.outbox
 ---@param length integer
 ---@return string?
-function reactions.entangled(outbox, length)
-  local list = outbox.reactions
+function callback_writes.entangled(outbox, length)
+  local list = outbox.callback_writes
   for r = first_after(list, length), #list do
     for version, target in pairs(list[r].observed) do
       if version.is_dropped then return target.name end
@@ -79,4 +80,4 @@ function reactions.entangled(outbox, length)
   end
 end
 
-return reactions
+return callback_writes

@@ -73,7 +73,7 @@ function coalescing.apply(outbox)
   for _, list in ipairs { outbox.conditions, outbox.callbacks } do
     for _, item in ipairs(list) do item.length = 0 end
   end
-  outbox.length, outbox.reactions, outbox.has_replaced = to, {}, false
+  outbox.length, outbox.callback_writes, outbox.has_replaced = to, {}, false
 end
 
 return coalescing

@@ -1,7 +1,7 @@
 -- What an exactly-once job has written since its last commit. The writes stay in Lua until then, so
 -- that those of a failed record can be taken back. Each is checked when it is made: a record that
 -- the commit rejected would stop the job for good.
-local Loans = require "sediment.job.output.table.cache_invalidation"
+local Borrowed = require "sediment.job.output.table.cache_invalidation"
 local Target = require "sediment.job.output.target"
 local check = require "sediment.base.check"
 local conditions = require "sediment.job.output.conditions"
@@ -9,7 +9,7 @@ local core = require "sediment.core"
 local deadlines = require "sediment.table.rules.deadlines"
 local deep_copy = require "sediment.base.deep_copy"
 local errors = require "sediment.base.errors"
-local reactions = require "sediment.job.output.callback_writes"
+local callback_writes = require "sediment.job.output.callback_writes"
 local small_integers = require "sediment.table.values.small_integers"
 local transaction = require "sediment.transaction"
 local transient = require "sediment.base.transient"
@@ -45,10 +45,10 @@ local ENTANGLED = "on_change has used a key of table %s after a write that was t
 ---@field store sediment.store
 ---@field writes any[] four items each: target, key, value, and a timestamp, a version or false
 ---@field conditions sediment.job.condition[]
----@field reactions sediment.job.reaction[]
+---@field callback_writes sediment.job.callback_write[]
 ---@field observed? table<sediment.job.version, sediment.job.target> by the one that is running
 ---@field entangled? string a table in which one may be based on a write that was taken back
----@field loans sediment.job.loans
+---@field borrowed sediment.job.borrowed
 ---@field now fun(): integer the store's clock
 ---@field is_local boolean
 ---@field is_sending boolean
@@ -67,14 +67,14 @@ local ENTANGLED = "on_change has used a key of table %s after a write that was t
 ---@field edits any[] with the next two: see coalescing.edit
 ---@field edit_count integer
 ---@field may_edit boolean
----@field has_reactions? boolean a table has on_change, whose writes outlive their record
+---@field has_callbacks? boolean a table has on_change, whose writes outlive their record
 ---@field undone integer how often writes were taken back
 ---@field failure? string stops the job even if the script catches it or has dead letters
 ---@field since integer the checkpoint of base/transient.lua from which its writes are made
 ---@field lost_write? string the first transient failure of one, which the script may have ignored
 ---@field tables table<table, string> the open tables of the script, each with its name
 ---@field superseded table<table, string> those that it opened before the run began again
----@field lapses table<string, string>|false with the next: see lapses.lua
+---@field unchecked table<string, string>|false with the next: see unchecked_errors.lua
 ---@field reported table<string, true>
 ---@field followers table[] the script's tables that work in the background
 ---@field pace? fun() lets other coroutines run during long work
@@ -89,12 +89,13 @@ Outbox.__index = Outbox
 function Outbox.new(store)
   local is_local = check.is_local_store(store)
   local clock = not is_local and require("sediment.kafka.core").life(store).clock or core.wall_ms
+  local function local_clock() return core.now(store) end
   return setmetatable({
-    store = store, writes = {}, length = 0, bytes = 0, targets = {}, callbacks = {}, failures = {},
-    conditions = {}, reactions = {}, is_muted = false, is_sending = false, is_local = is_local,
-    now = is_local and function() return core.now(store) end or clock, loans = Loans.new(),
-    undone = 0, edits = {}, edit_count = 0, may_edit = false, followers = {}, lapses = false,
-    reported = {}, since = transient.checkpoint(), tables = setmetatable({}, WEAK_KEYS),
+    store = store, is_local = is_local, now = is_local and local_clock or clock, targets = {},
+    writes = {}, length = 0, bytes = 0, conditions = {}, callback_writes = {}, undone = 0,
+    callbacks = {}, failures = {}, is_muted = false, is_sending = false, borrowed = Borrowed.new(),
+    edits = {}, edit_count = 0, may_edit = false, unchecked = false, reported = {},
+    since = transient.checkpoint(), followers = {}, tables = setmetatable({}, WEAK_KEYS),
     superseded = setmetatable({}, WEAK_KEYS),
   }, Outbox)
 end
@@ -284,6 +285,16 @@ function Outbox:has_written(target, length)
   return false
 end
 
+---@param name string
+---@return integer count of the writes to that topic
+function Outbox:count_writes(name)
+  local writes, target, count = self.writes, self.targets[name], 0
+  for i = 1, self.length, 4 do
+    if writes[i] == target then count = count + 1 end
+  end
+  return count
+end
+
 --- Takes back what was written since the outbox had that length and size, except by on_change.
 ---@param length integer
 ---@param bytes integer
@@ -299,8 +310,8 @@ function Outbox:truncate(length, bytes)
       writes[i + 3].is_dropped = true
     end
   end
-  self.loans:abort()
-  reactions.keep(self, length, bytes)
+  self.borrowed:abort()
+  callback_writes.keep(self, length, bytes)
   for i = length + 1, self.length, 4 do
     local target, key, version = writes[i], writes[i + 1], writes[i + 3]
     if key and target.has_table then
@@ -310,18 +321,18 @@ function Outbox:truncate(length, bytes)
     end
   end
   self.undone = self.undone + 1
-  self.entangled = self.entangled or reactions.entangled(self, length)
+  self.entangled = self.entangled or callback_writes.entangled(self, length)
 end
 
 -- ---- committing ----
 
 function Outbox:clear()
   for _, target in pairs(self.targets) do target:clear() end
-  self.loans:commit()
+  self.borrowed:commit()
   local writes = self.writes
   for i = 1, self.length do writes[i] = false end
   self.length, self.bytes, self.conditions, self.is_sending = 0, 0, {}, false
-  self.reactions, self.entangled = {}, nil
+  self.callback_writes, self.entangled = {}, nil
 end
 
 --- Drops the writes and their callbacks.
@@ -338,9 +349,9 @@ end
 
 --- Forgets all that the script has done since the last commit, before the run begins again.
 function Outbox:roll_back()
-  self.loans:abort()
+  self.borrowed:abort()
   self:close()
-  self.failures, self.failure, self.lapses, self.on_full = {}, nil, false, nil
+  self.failures, self.failure, self.unchecked, self.on_full = {}, nil, false, nil
   self.lost_write, self.since = nil, transient.checkpoint()
   for state, name in pairs(self.tables) do self.superseded[state] = name end
   self.tables = setmetatable({}, WEAK_KEYS)

@@ -3,10 +3,10 @@ local check = require "sediment.base.check"
 local core = require "sediment.core"
 local internal_topics = require "sediment.job.internal_topics"
 local keyed = require "sediment.table.values.keyed"
-local lapses = require "sediment.job.output.unchecked_errors"
+local unchecked_errors = require "sediment.job.output.unchecked_errors"
 local partitioner = require "sediment.topic.partitioner"
 local proxy = require "sediment.job.proxy"
-local reactions = require "sediment.job.output.callback_writes"
+local callback_writes = require "sediment.job.output.callback_writes"
 local tables = require "sediment.job.output.table"
 local tasks = require "sediment.scheduler.tasks"
 local transaction = require "sediment.job.output.transaction"
@@ -31,7 +31,7 @@ local function append(self, key, value, options, is_async)
   local done, message, code = self.outbox:append("append", self.target, key, value, options)
   if done then return UNKNOWN, UNKNOWN end
   if is_async == ASYNC then return nil, message, code end
-  return lapses.note(self.outbox, "append", self.target.name, message, code)
+  return unchecked_errors.note(self.outbox, "append", self.target.name, message, code)
 end
 
 -- Calls f, and takes back its writes unless it succeeds.
@@ -81,7 +81,7 @@ function Topic:append_batch(records, options)
   local p, message, code = options and options.partition, nil, nil
   if not p then p, message, code = partition_of(self, records) end
   local function fail(why, what)
-    return lapses.note(self.outbox, "append_batch", self.target.name, why, what)
+    return unchecked_errors.note(self.outbox, "append_batch", self.target.name, why, what)
   end
   if not p then return fail(message, code) end
   return all_or_nothing(self.outbox, function()
@@ -157,10 +157,10 @@ end
 local function open_table(self, open, name, options)
   local on_change, state = type(options) == "table" and options.on_change, nil
   if type(on_change) == "function" then
-    self.outbox.has_reactions, self.outbox.may_edit = true, false
+    self.outbox.has_callbacks, self.outbox.may_edit = true, false
     options = check.copy_with(options, "on_change", function(...)
       if not state then return on_change(...) end -- Each opening reports these again.
-      return reactions.call(self.outbox, on_change, ...)
+      return callback_writes.call(self.outbox, on_change, ...)
     end)
   end
   self.outbox:close_superseded(name)
@@ -193,7 +193,7 @@ end
 function Store:delete_topic(name, ...)
   local done, message, code = self.real:delete_topic(name, ...)
   if not done then return nil, message, code end
-  if self.own.marks[name] then self.own.deleted[name] = true end
+  if self.state_topics.marks[name] then self.state_topics.deleted[name] = true end
   return done
 end
 
@@ -203,10 +203,11 @@ function Store:pending() return #self.outbox.callbacks end
 function Store.import() error("import: exactly_once cannot cover it; use `sediment import`", 2) end
 
 ---@param outbox sediment.job.outbox
----@param own sediment.job.own_topics
+---@param state_topics sediment.job.state_topics
 ---@param windows sediment.window.set
 ---@return table
-return function(outbox, own, windows)
-  local self = { real = outbox.store, outbox = outbox, own = own, windows = windows }
-  return setmetatable(self, StoreClass)
+return function(outbox, state_topics, windows)
+  return setmetatable({
+    real = outbox.store, outbox = outbox, state_topics = state_topics, windows = windows,
+  }, StoreClass)
 end

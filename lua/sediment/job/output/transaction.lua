@@ -3,7 +3,7 @@
 local access = require "sediment.table.rules.access"
 local conditions = require "sediment.job.output.conditions"
 local freshness = require "sediment.table.kv.freshness"
-local lapses = require "sediment.job.output.unchecked_errors"
+local unchecked_errors = require "sediment.job.output.unchecked_errors"
 local ranges = require "sediment.transaction.ranges"
 local tables = require "sediment.job.output.table"
 local transaction = require "sediment.transaction"
@@ -86,7 +86,7 @@ function Attempt:append(topic, ...)
 end
 
 function Attempt:note_lapse(message, code)
-  lapses.note(self.outbox, "transaction", nil, message, code)
+  unchecked_errors.note(self.outbox, "transaction", nil, message, code)
 end
 
 function Attempt.is_stale() return false end

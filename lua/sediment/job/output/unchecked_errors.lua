@@ -3,7 +3,7 @@
 local is_condition = require("sediment.transaction.unchecked_errors").is_condition
 local transient = require "sediment.base.transient"
 
-local lapses = {}
+local unchecked_errors = {}
 
 local WARNING = "warning: %s failed, and the job continued without it: %s; " ..
   "to stop the job or make a dead letter, assert the call's result"
@@ -15,13 +15,13 @@ local WARNING = "warning: %s failed, and the job continued without it: %s; " ..
 ---@param message string
 ---@param code? string
 ---@return nil, string, string?
-function lapses.note(outbox, method, topic, message, code)
+function unchecked_errors.note(outbox, method, topic, message, code)
   if transient.is(message, outbox.since) then outbox.lost_write = outbox.lost_write or message end
   local call = topic and ("%s in topic '%s'"):format(method, topic) or "a " .. method
   local id = ("%s %s"):format(call, tostring(code))
   if not (outbox.is_muted or outbox.reported[id] or is_condition(method, code)) then
-    outbox.lapses = outbox.lapses or {}
-    outbox.lapses[id] = outbox.lapses[id] or WARNING:format(call, message)
+    outbox.unchecked = outbox.unchecked or {}
+    outbox.unchecked[id] = outbox.unchecked[id] or WARNING:format(call, message)
   end
   return nil, message, code
 end
@@ -29,12 +29,12 @@ end
 --- Call it once the script's function has returned. A failed record has reported its own error.
 ---@param outbox sediment.job.outbox
 ---@param notify fun(message: string)
-function lapses.report(outbox, notify)
-  for id, warning in pairs(outbox.lapses or {}) do
+function unchecked_errors.report(outbox, notify)
+  for id, warning in pairs(outbox.unchecked or {}) do
     outbox.reported[id] = true
     notify(warning)
   end
-  outbox.lapses = false
+  outbox.unchecked = false
 end
 
-return lapses
+return unchecked_errors

@@ -1,6 +1,8 @@
 -- Warns once about each output topic of an exactly-once job that is likely to be wrong.
 local errors = require "sediment.base.errors"
 
+local must = errors.must
+
 local output_warnings = {}
 
 local IS_INPUT = "warning: the job writes to topic '%s', which it also reads; " ..
@@ -19,11 +21,11 @@ local SKEW = "warning: another writer has changed table '%s' after a transaction
 
 -- On a cluster, aborted transactions take up offsets too.
 local function has_records(topic, is_cluster)
-  for p = 0, errors.must(topic:partitions()) - 1 do
-    if errors.must(topic:latest(p)) > errors.must(topic:earliest(p)) then
+  for p = 0, must(topic:partitions()) - 1 do
+    if must(topic:latest(p)) > must(topic:earliest(p)) then
       if not is_cluster then return true end
-      local iterate, state = topic:records { partition = p }
-      if iterate(state) then return true end
+      local iterate, reader = topic:records { partition = p }
+      if iterate(reader) then return true end
     end
   end
   return false
@@ -31,44 +33,55 @@ end
 
 --- A job may lack the permission to read its output.
 ---@param topic sediment.topic
----@param is_cluster any
+---@param is_cluster boolean
 ---@return boolean
 function output_warnings.may_have_records(topic, is_cluster)
   return errors.catch(has_records, topic, is_cluster) ~= false
 end
 
+local function is_default_input(script, name)
+  if script.from then return false end
+  for _, input in ipairs(script.reads) do
+    if input == name then return true end
+  end
+  return false
+end
+
+-- Returns the warning for an output topic that already has records, if that is a reason for one.
+local function repetition_warning(output, target)
+  if output.lacks_commits then return HAS_RECORDS:format(output.run.options.group, target.name) end
+  if not output.is_repeated or target.has_windows then return nil end
+  return output.history.reads[target.name] and IS_REPEATED:format(target.name)
+end
+
+local function check_first_output(output, target)
+  local run = output.run
+  if is_default_input(run.script, target.name) then run.notify(IS_INPUT:format(target.name)) end
+  local warning = repetition_warning(output, target)
+  if warning and output_warnings.may_have_records(target.topic, run.is_cluster) then
+    run.notify(warning)
+  end
+end
+
 --- Returns a function to call before and after each transaction.
----@param run sediment.job.once
+---@param output sediment.job.output
 ---@return fun()
-function output_warnings.new(run)
-  local checked, is_default_input, is_vague, has_expired = {}, {}, {}, {}
-  for _, name in ipairs(run.script.reads) do is_default_input[name] = not run.script.from end
-  local has_warned, has_skew = false, {}
+function output_warnings.new(output)
+  local run, is_given, is_checked = output.run, {}, {}
+  local function warn_once(format, name)
+    local warning = format:format(name)
+    if not is_given[warning] then run.notify(warning) end
+    is_given[warning] = true
+  end
   return function()
-    if run.outbox.has_rejected and not has_warned then run.notify(REJECTED) end
-    has_warned = run.outbox.has_rejected or false
-    for name, target in pairs(run.outbox.targets) do
-      if target.has_vague_condition and not is_vague[name] then
-        is_vague[name] = true
-        run.notify(IS_VAGUE:format(name))
-      end
-      if target.has_skew and not has_skew[name] then
-        has_skew[name] = true
-        run.notify(SKEW:format(name))
-      end
-      if target.has_expired and run.windows.list[1] and not has_expired[name] then
-        has_expired[name] = true
-        run.notify(EXPIRED:format(name))
-      end
-      if target.has_output and not checked[name] then
-        checked[name] = true
-        if is_default_input[name] then run.notify(IS_INPUT:format(name)) end
-        local warning = run.lacks_commits and HAS_RECORDS:format(run.options.group, name)
-          or run.repeats_output and run.history.reads[name] and not target.has_windows
-          and IS_REPEATED:format(name)
-        if warning and output_warnings.may_have_records(target.topic, run.cluster) then
-          run.notify(warning)
-        end
+    if output.outbox.has_rejected then warn_once(REJECTED) end
+    for name, target in pairs(output.outbox.targets) do
+      if target.has_vague_condition then warn_once(IS_VAGUE, name) end
+      if target.has_skew then warn_once(SKEW, name) end
+      if target.has_expired and run.windows then warn_once(EXPIRED, name) end
+      if target.has_output and not is_checked[name] then
+        is_checked[name] = true
+        check_first_output(output, target)
       end
     end
   end

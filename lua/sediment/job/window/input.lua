@@ -9,14 +9,15 @@ local input = {}
 ---@return table?
 function input.record(run)
   local span = run.calling
-  return span and run.source.buffer:record(run.committer.index, span.topic, span.partition) or nil
+  if not span then return nil end
+  return run.source.buffer:record(run.output.index, span.topic, span.partition)
 end
 
 --- Whether `expire` has repeated the record.
 ---@param set sediment.window.set
 ---@return boolean
 function input.is_renewal(set)
-  local record = renewal.header(set.headers) and input.record(set.outliers.run)
+  local record = renewal.header(set.headers) and input.record(set.run)
   return record and renewal.of(record) or false
 end
 

@@ -1,4 +1,5 @@
 -- Counts a run's late records, and makes dead letters of those that no on_late takes.
+local errors = require "sediment.base.errors"
 local input = require "sediment.job.window.input"
 local internal_topics = require "sediment.job.internal_topics"
 
@@ -25,16 +26,18 @@ end
 ---@param run table from job/runner.lua
 ---@return sediment.window.late
 return function(run)
-  local outbox, queues = run.committer.outbox, {}
+  local outbox, queues = run.output.outbox, {}
 
   -- Neither a dead letter of its own nor a pcall in the script must hide the loss.
-  local function must(result, why)
+  local function must(f, ...)
+    local result, why = errors.catch(f, ...)
     return result or outbox:fail("cannot write a late record to its topic: " .. why)
   end
 
   local function queue_of(window)
     if not queues[window] then
-      queues[window] = run.dead or must(internal_topics.dead_letters(run, window .. ".late"))
+      queues[window] = run.dead_letters
+        or must(internal_topics.dead_letters, run, window .. ".late")
       run.host.notify(WARNING:format(window, queues[window].name))
     end
     return queues[window]
@@ -58,7 +61,7 @@ return function(run)
     local record = input.record(run)
     local queue = message and queue_of(window.name)
     if queue and is_first(record, queue) then
-      must(queue:append(record or stand_in(window, key, given), message))
+      must(queue.append, queue, record or stand_in(window, key, given), message)
     end
     if not is_first(record, count) then return end
     -- A callback is taken back with the writes of a record that fails.

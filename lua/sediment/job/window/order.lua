@@ -1,5 +1,5 @@
 -- Windows need the records of several partitions in the order of time: read one after another, all
--- but the first partition would be late. Failures are raised as error objects.
+-- but the first partition would be late.
 local Outliers = require "sediment.job.window.outliers"
 local errors = require "sediment.base.errors"
 local merge = require "sediment.job.input.merge"
@@ -14,10 +14,10 @@ local SKEW_MS = 5000 -- A producer whose clock is only this far ahead keeps its 
 ---@param run table from job/runner.lua
 ---@return table source
 function order.source(run)
-  local source, windows, count, grace, size = run.source, run.committer.windows, 0, 0, math.huge
+  local source, windows, count, grace, size = run.source, run.windows, 0, 0, math.huge
   for _, topic in pairs(source.topics) do count = count + must(topic:partitions()) end
   if count > 1 and not source.is_merged then
-    must(source:resume_all())
+    source:resume_all()
     source = merge(source, run.script, run.options.follow, run.host.pace)
   end
   for _, window in ipairs(windows.list) do
@@ -27,7 +27,8 @@ function order.source(run)
   function source.is_from_future(record, ...)
     local is_ahead = record.timestamp > windows:at_most_now(record.timestamp) + grace + SKEW_MS
     -- The clock may have passed it by the time it leaves its queue.
-    return is_ahead and windows.outliers:add(record) or windows.outliers:check(record, ...)
+    if is_ahead then return windows.outliers:add(record) end
+    return windows.outliers:check(record, ...)
   end
   return source
 end
@@ -36,7 +37,8 @@ end
 ---@param source table
 ---@param spans table[]
 function order.check(source, spans)
-  for _, span in ipairs(source.is_merged and {} or spans) do
+  if source.is_merged then return end
+  for _, span in ipairs(spans) do
     if span.partition > 0 then errors.fail(order.NEEDS_MERGE, "partitions were added") end
   end
 end

@@ -1,7 +1,6 @@
 -- A record that was dated in the future when it was appended may be in the past when a job reads
 -- it. The clock cannot tell then, but the records after it can, or for a time in its payload its
--- own timestamp. Such an outlier goes into its own window, and moves no watermark. Failures are
--- raised as error objects.
+-- own timestamp. Such an outlier goes into its own window, and moves no watermark.
 local errors = require "sediment.base.errors"
 
 local must = errors.must
@@ -104,7 +103,7 @@ end
 ---@param previous number
 ---@return boolean
 function Outliers:is_current(window, timestamp, previous)
-  local span, source, index = self.run.calling, self.run.source, self.run.committer.index
+  local span, source, index = self.run.calling, self.run.source, self.run.output.index
   local record = span and source.buffer:record(index, span.topic, span.partition)
   if not record then return false end
   if record.timestamp ~= timestamp then

@@ -1,6 +1,5 @@
 -- The windows of one run: opening them, and closing them by the watermark or the clock. The
--- watermark is in the table, so a commit may fall between any two calls of on_close. Failures are
--- raised as error objects.
+-- watermark is in the table, so a commit may fall between any two calls of on_close.
 local Contents = require "sediment.job.window.contents"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
@@ -9,8 +8,6 @@ local errors = require "sediment.base.errors"
 local take_options = require "sediment.job.window.options"
 local usage = require "sediment.base.usage"
 local windows = require "sediment.job.window"
-
-local must = errors.must
 
 local BATCH = 64 -- windows that one range reads
 local TABLE = { coalesce = true }
@@ -25,22 +22,24 @@ local ORPHANED = "topic '%s' has windows, but group '%s' has no commits, so reco
 
 ---@class sediment.window.set
 ---@field outbox sediment.job.outbox
----@field run sediment.job.once
+---@field run sediment.job.run
 ---@field outliers sediment.window.outliers
 ---@field list table[]
 ---@field has_begun boolean `init` has returned
 ---@field is_due boolean some windows may be complete, and must close before the next record
 ---@field headers? table[]|false of the last input record
 ---@field clock number the latest reading of the store's clock
+---@field try function the script's method, which a host may wrap
 ---@field on_late sediment.window.late set by the runner
 local Set = {}
 Set.__index = Set
 
----@param run sediment.job.once
+---@param run sediment.job.run
+---@param outbox sediment.job.outbox
 ---@return sediment.window.set
-function Set.new(run)
-  local self = { run = run, outbox = run.outbox, list = {}, has_begun = false, is_due = false }
-  self.clock = -math.huge
+function Set.new(run, outbox)
+  local self = { run = run, outbox = outbox, list = {}, has_begun = false, is_due = false }
+  self.clock, self.try = -math.huge, run.script.try
   return setmetatable(self, Set)
 end
 
@@ -63,7 +62,7 @@ function Set:open(store, name, given)
   for _, other in ipairs(self.list) do
     if other.name == name then return nil, FOREIGN:format(name, "another window"), "exists" end
   end
-  self.run:fence() -- The windows are read only once.
+  self.run.output:fence() -- The windows are read only once.
   local of_job, message, code = store:kv(name, TABLE)
   if of_job then window.contents, message, code = Contents.new(of_job, window.format) end
   if not window.contents then return nil, message, code end
@@ -75,7 +74,7 @@ function Set:open(store, name, given)
   window.name, window.set, window.undone, window.suspects = name, self, false, 0
   window.active_ms = window.idle and header and header.active_ms or 0
   window.is_active = window.active_ms == 0
-  window.quiet_since, window.is_due, window.closing = self.run.host.clock.monotonic_ms(), true, {}
+  window.quiet_since, window.is_due, window.closing = self.run.now(), true, {}
   of_job.target.has_windows = true
   table.insert(self.list, window)
   return (setmetatable(window, windows.class))
@@ -83,29 +82,38 @@ end
 
 -- The header tells later runs that the windows have had all records since.
 local function create(run, window)
-  local positions, is_partial = must(run.source:positions()), false
-  for _, input in ipairs(run.backlog) do
-    is_partial = is_partial or positions[input.topic][input.partition] > input.start
+  local positions = run.source:positions()
+  for _, input in ipairs(run.positions.inputs) do
+    if positions[input.topic][input.partition] > input.start then
+      run.notify(PARTIAL:format(window.name))
+      break
+    end
   end
-  if is_partial then run.notify(PARTIAL:format(window.name)) end
   window.undone = false
   windows.refresh(window)
   windows.advance(window, 0)
 end
 
---- Call it once the run knows where it resumes.
+local function check_header(run, window, header)
+  for _, setting in ipairs(SETTINGS) do
+    local old, new = header[setting[1]], window[setting[1]]
+    if old ~= new then errors.fail("policy", CHANGED, setting[2], window.name, old, new) end
+  end
+  if run.output.lacks_commits and not run.options.keep_state then
+    errors.fail("policy", ORPHANED, window.name, run.options.group)
+  end
+end
+
+local function resume(run, window)
+  local header = window.contents:header()
+  if header then return check_header(run, window, header) end
+  if not run.replay then create(run, window) end
+end
+
+--- Call it once the run knows where it resumes. A run that starts again clears the windows later.
 function Set:begin()
-  local run = self.run
-  for _, window in ipairs(run.resetting and {} or self.list) do
-    local header = window.contents:header()
-    for _, setting in ipairs(header and SETTINGS or {}) do
-      local old, new = header[setting[1]], window[setting[1]]
-      must(nil, old ~= new and CHANGED:format(setting[2], window.name, old, new) or nil, "policy")
-    end
-    if not (header or run.replay) then create(run, window) end
-    if header and run.lacks_commits and not run.options.keep_state then
-      errors.fail("policy", ORPHANED:format(window.name, run.options.group))
-    end
+  if not self.run.resetting then
+    for _, window in ipairs(self.list) do resume(self.run, window) end
   end
   self.has_begun, self.is_due = true, self.list[1] ~= nil
 end
@@ -144,10 +152,10 @@ local function close_one(self, window)
   local stored, text = window.closing[window.at], window.closing[window.at + 1]
   if not stored then return false end
   window.at = window.at + 2
-  local done, message, code = self.run.script:call(close, window, stored, text)
-  if done then return true end
-  errors.fail(code, ("%s\n  in on_close of window %s in topic '%s'"):format(
-    message, check.shown(stored), window.name))
+  local failure = self.try(self.run.script, close, window, stored, text)
+  if not failure then return true end
+  errors.fail("script", "%s\n  in on_close of window %s in topic '%s'",
+    failure, check.shown(stored), window.name)
 end
 
 --- Calls one on_close, or else clears `is_due` and returns false.
@@ -171,7 +179,7 @@ function Set:note_activity()
   for _, window in ipairs(self.list) do
     if window.idle and window.is_active then
       window.is_active, window.goal, window.first_end = false, nil, nil
-      window.active_ms, window.quiet_since = self.outbox.now(), self.run.host.clock.monotonic_ms()
+      window.active_ms, window.quiet_since = self.outbox.now(), self.run.now()
       windows.refresh(window)
       if window.watermark > -math.huge then window.contents:set_header(window) end
     end
@@ -179,7 +187,7 @@ function Set:note_activity()
 end
 
 local function is_overdue(self, window, now)
-  local quiet_ms = self.run.host.clock.monotonic_ms() - window.quiet_since
+  local quiet_ms = self.run.now() - window.quiet_since
   if math.max(quiet_ms, now - window.active_ms) < window.idle then return false end
   window.first_end = window.first_end or window.contents:outermost() or math.huge
   return window.first_end + window.grace <= now
@@ -208,7 +216,7 @@ function Set:follow_clock(source)
     if now and is_overdue(self, window, now) then
       window.goal = { time = now, ends = ends.of(source.topics) }
     end
-    if window.goal and ends.reached(window.goal.ends, must(source:positions())) then
+    if window.goal and ends.reached(window.goal.ends, source:positions()) then
       local time = idle_time(self, window)
       window.goal, window.first_end = nil, nil
       windows.refresh(window)

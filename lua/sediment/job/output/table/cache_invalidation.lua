@@ -4,16 +4,16 @@
 -- Decoding a price list for each record would dominate a job. So a large value of a topic that the
 -- job does not write is forgotten only after a failure.
 
----@class sediment.job.loans
+---@class sediment.job.borrowed
 ---@field short table<table, table<string, true>>|false the keys of each table
 ---@field long table<table, table<string, true>>|false
-local Loans = {}
-Loans.__index = Loans
+local Borrowed = {}
+Borrowed.__index = Borrowed
 
 local LARGE_BYTES = 1024
 
----@return sediment.job.loans
-function Loans.new() return setmetatable({ short = false, long = false }, Loans) end
+---@return sediment.job.borrowed
+function Borrowed.new() return setmetatable({ short = false, long = false }, Borrowed) end
 
 --- Returns whether the script gets the table's cached value.
 ---@param state table
@@ -21,7 +21,7 @@ function Loans.new() return setmetatable({ short = false, long = false }, Loans)
 ---@param is_read_only boolean
 ---@param is_get? boolean an iteration borrows only large values
 ---@return boolean
-function Loans:grant(state, key, is_read_only, is_get)
+function Borrowed:grant(state, key, is_read_only, is_get)
   local _, _, text = state.holds(state, key)
   local term = text and (is_read_only and #text >= LARGE_BYTES and "long" or is_get and "short")
   if not term then return false end
@@ -39,16 +39,16 @@ local function evict(self, term)
   self[term] = false
 end
 
-function Loans:end_call() evict(self, "short") end
+function Borrowed:end_call() evict(self, "short") end
 
-function Loans:commit()
+function Borrowed:commit()
   evict(self, "short")
   self.long = false
 end
 
-function Loans:abort()
+function Borrowed:abort()
   evict(self, "short")
   evict(self, "long")
 end
 
-return Loans
+return Borrowed

@@ -11,7 +11,7 @@ local deadlines = require "sediment.table.rules.deadlines"
 local expired = require "sediment.metadata.expired"
 local expiry = require "sediment.table.rules.expiry"
 local freshness = require "sediment.table.kv.freshness"
-local lapses = require "sediment.job.output.unchecked_errors"
+local unchecked_errors = require "sediment.job.output.unchecked_errors"
 local methods = require "sediment.table.methods"
 local offsets = require "sediment.table.rules.returned_offsets"
 local ordered = require "sediment.table.shared.ordered"
@@ -267,7 +267,7 @@ for name, row in pairs(methods.ROWS) do
     end
     if not writes then return call(self, a, b, c) end
     local done, where, code = call(self, a, b, c)
-    if not done then return lapses.note(self.outbox, name, self.name, where, code) end
+    if not done then return unchecked_errors.note(self.outbox, name, self.name, where, code) end
     if where then return done, where end
     return done
   end

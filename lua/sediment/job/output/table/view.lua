@@ -82,7 +82,7 @@ end
 function View:get(key, is_get)
   local own, state, is_read_only = self:own(key), self.state, not self.target.has_output
   local is_cached = state.decode and (state.evict or not state.cached_decode) and not own
-  if is_cached and self.outbox.loans:grant(state, key, is_read_only, is_get) then
+  if is_cached and self.outbox.borrowed:grant(state, key, is_read_only, is_get) then
     return (state:get(key))
   end
   if not own then return (access.private_value(self.state, key)) end

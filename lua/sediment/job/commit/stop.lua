@@ -1,0 +1,41 @@
+-- The messages with which a job stops because continuing could give a wrong result. Each lists the
+-- user's choices, which docs/job-recovery.md explains.
+local errors = require "sediment.base.errors"
+
+local stop = {}
+
+local HEAD = "the job cannot continue as one uninterrupted run: %s\n"
+local START_AGAIN = [[
+    define on_reset to clear the output, and change the schema to start again
+    --from earliest  starts from an empty state and writes all the output again; clear it first
+]]
+local SKIP_ALL = "    --from latest    starts from an empty state, and skips what is unread"
+local CHOICES = HEAD .. "  choose one:\n    %s\n" .. START_AGAIN .. SKIP_ALL
+local REBUILD_CHOICES = HEAD .. "  choose one:\n" .. START_AGAIN .. "    %s\n" .. SKIP_ALL
+
+local TABLES_HEAD = HEAD .. "  its tables are unchanged; choose one:\n"
+local TABLE_CHOICES = TABLES_HEAD .. [[
+    --keep-state     continues with the tables as they are
+    --from earliest  empties the windows, calls on_reset, and writes all the output again
+    --from latest    does the same, but skips what the log holds]]
+local TABLE_REBUILD_CHOICES = TABLES_HEAD .. [[
+    define on_reset to empty the tables; the job then rebuilds them from the log
+    --from earliest  writes all the output again; clear the tables and the output first
+    --keep-state     continues with the tables as they are, which may keep deleted keys
+    --from latest    skips what the log holds]]
+
+---@param reason string
+---@param remedy string a way to continue without starting again
+---@param can_rebuild? boolean starting again gives the right output, so that is offered first
+function stop.with_remedy(reason, remedy, can_rebuild)
+  errors.fail("policy", can_rebuild and REBUILD_CHOICES or CHOICES, reason, remedy)
+end
+
+--- For a job with its state in tables.
+---@param reason string
+---@param can_rebuild? boolean
+function stop.with_tables(reason, can_rebuild)
+  errors.fail("policy", can_rebuild and TABLE_REBUILD_CHOICES or TABLE_CHOICES, reason)
+end
+
+return stop

@@ -1,0 +1,239 @@
+-- One step of a run: it reads some records, calls the script for each, and closes complete windows.
+local committer = require "sediment.job.commit"
+local errors = require "sediment.base.errors"
+local formats = require "sediment.job.input.formats"
+local job_script = require "sediment.job.script"
+local schedule = require "sediment.job.commit.schedule"
+local transient = require "sediment.base.transient"
+local unicode = require "sediment.base.unicode"
+local window_order = require "sediment.job.window.order"
+
+local note_change, commit = schedule.note_change, schedule.commit
+
+local step = {}
+
+local READ, FAST_READ = 500, 1000 -- records per read; a fast script gains from fewer reads
+local STRIDE_MS = 20 -- A slow script gets fewer records at once, so that progress stays current.
+local MESSAGE_SHOWN = 4096 -- bytes of a failed record's error
+
+local REPLAY_FAILED = "warning: %d of the replayed records failed; a replay writes no dead letters"
+local STATE_KEPT = "warning: if a failed record has changed `state`, the checkpoint keeps that " ..
+  "change; check each record before changing the state, or keep the state in tables"
+local GROWN = "warning: topic '%s' has gained partitions, so the job may get a key's old " ..
+  'record after its new one; set order = "timestamp"'
+local UNSENT = "\n  and it cannot be written to the dead-letter topic %s: %s"
+
+-- ---- failed records ----
+
+--- Undoing a record, or finding out what it has changed, would take a copy of the state for each.
+---@param run sediment.job.run
+function step.warn_of_state(run)
+  if run.has_warned or run.host.is_quiet then return end
+  if not run.checkpoint or job_script.is_empty_state(run.state) then return end
+  run.has_warned = true
+  run.notify(STATE_KEPT)
+end
+
+local function fail_record(run, record, failure, code, is_transient)
+  local message = ("%s\n  in record %s"):format(failure, run.host.describe(record))
+  if is_transient then transient.note(message) end -- The abbreviation may have cut its cause.
+  errors.fail(code, message)
+end
+
+-- Raises unless the record has become a dead letter.
+local function send_dead_letter(run, record, failure, is_transient)
+  local queue, shown = run.dead_letters, unicode.abbreviate(failure, MESSAGE_SHOWN)
+  local is_scripts_fault = run.output and run.output.outbox.failure
+  if not queue or is_scripts_fault or is_transient then
+    fail_record(run, record, shown, "script", is_transient)
+  end
+  local done, why, code = errors.catch(queue.append, queue, record, failure)
+  if not done then
+    fail_record(run, record, shown .. UNSENT:format(run.script.dead_letter, why), code)
+  end
+  if run.replay then
+    run.replay_failures = run.replay_failures + 1
+  else
+    run.counts.dead_letters = run.counts.dead_letters + 1
+  end
+  step.warn_of_state(run)
+end
+
+-- ---- records ----
+
+-- Takes the records before index `to` from the span.
+local function note_handled(run, span, to)
+  local buffer, first = run.source.buffer, span.first
+  if to == first then return end
+  span.first = to
+  run.handled[span.topic] = run.handled[span.topic] or {}
+  run.handled[span.topic][span.partition] = buffer:offset(to - 1) + 1
+  run.since, run.counts.records = run.since + to - first, run.counts.records + to - first
+  note_change(run)
+  run.progress:add_many(to - first, (buffer:measure(first, to - 1)))
+end
+
+-- Handles some records of a span, and removes them from it.
+local function handle(run, span)
+  local buffer, topic, p, output = run.source.buffer, span.topic, span.partition, run.output
+  local first, began, since = span.first, run.now(), transient.checkpoint()
+  local last = math.min(span.last, first + run.stride - 1)
+  if run.formats then last = formats.fetch(run.formats, buffer, span, first, last) end
+  if output then output.index = first - 1 end
+  run.calling = span
+  local at, failure =
+    run.call(buffer, first, last, run.script.handler, run.on_record, run.state, topic, p)
+  run.calling = nil
+  local output_failure = run.host.output_failure()
+  if output_failure then errors.fail("io", output_failure) end
+
+  local has_failed = failure and (not output or output:undo_record())
+  note_handled(run, span, at)
+  run.record_failed = has_failed
+  if has_failed then
+    send_dead_letter(run, buffer:record(at, topic, p), failure, transient.is(failure, since))
+    run.record_failed = false
+    note_handled(run, span, at + 1)
+  end
+  local is_fast = run.now() - began < STRIDE_MS
+  run.stride = is_fast and math.min(FAST_READ, 2 * run.stride) or 1
+end
+
+local function must_pause(run) return run.host.should_stop() or run.now() >= run.pause_at end
+
+-- Returns false if it has to pause first. So do the next two.
+local function close_windows(run)
+  if not run.windows then return true end
+  while run.windows.is_due and run.output:close_window() do
+    note_change(run)
+    if run.output:must_commit() then commit(run) end
+    if must_pause(run) then return false end
+  end
+  return true
+end
+
+-- After a pause or a failure, the rest is still in hand.
+local function handle_all(run)
+  while close_windows(run) and not run.host.should_stop() do
+    local span = run.in_hand[run.span]
+    if not span then
+      run.in_hand = false
+      return true
+    end
+    handle(run, span)
+    if span.first > span.last then run.span = run.span + 1 end
+    schedule.keep_time(run)
+    if must_pause(run) then break end
+  end
+  return false
+end
+
+local function follow_clock(run)
+  if not run.windows or run.replay then return true end
+  while run.windows:follow_clock(run.source) do
+    note_change(run)
+    if not close_windows(run) then return false end
+  end
+  return true
+end
+
+-- ---- reading ----
+
+-- After partitions were added, a key's records are in several of them. Merging by time is the
+-- script's choice, because its timestamps may not rise and a replay must repeat the earlier order.
+local function warn_of_added_partitions(run)
+  local source = run.source
+  if run.has_grown or run.host.is_quiet or run.windows then return end
+  if source.is_merged or not source.is_local then return end
+  for name in pairs(source.topics) do
+    if source:has_grown(name) then
+      run.has_grown = true
+      return run.notify(GROWN:format(name))
+    end
+  end
+end
+
+local function read(run, wake_at)
+  local every, max = run.script.commit_every, math.max(READ, run.stride)
+  if every then max = math.min(max, every - run.since % every) end
+  wake_at = math.min(wake_at, run.tick_at or math.huge, run.commit_at or math.huge)
+  local timeout_ms = run.options.follow and math.max(1, wake_at - run.now()) or 0
+  warn_of_added_partitions(run)
+  run.source.buffer:clear()
+  run.batch:renew()
+  local ok, spans, message, code = pcall(errors.catch, committer.read, run, max, timeout_ms)
+  run.has_lost_records = not ok or not spans and #run.source.buffer > 0
+  if not ok then errors.fail("script", tostring(spans)) end -- `on_corrupt` has raised it.
+  run.in_hand, run.span = errors.must(spans, message, code), 1
+  if run.windows then window_order.check(run.source, run.in_hand) end
+  run.skipped:check_read(run.in_hand)
+end
+
+-- ---- a step ----
+
+local function allow_slice(run, until_ms)
+  run.pause_at = math.min(until_ms, run.now() + (run.host.slice_ms or math.huge))
+end
+
+local function is_commit_due(run, has_read)
+  local every = run.script.commit_every
+  if not every or run.since == 0 then return false end
+  return run.since >= every or not has_read
+end
+
+local function has_more(run, has_read)
+  if run.host.should_stop() then return false end
+  if run.replay then return has_read end
+  if run.options.follow then return true end
+  if has_read and not run.positions:is_at_end() then return true end
+  -- A member of a cluster's group has no partitions during a rebalance, which looks like the end.
+  return run.is_cluster and errors.must(run.source.consumer.backend:await_rebalance())
+end
+
+-- Returns whether the run, or its replay, continues.
+local function advance(run, until_ms, wait_ms)
+  allow_slice(run, until_ms)
+  if run.unfinished then run:unfinished() end
+  if not close_windows(run) then return not run.host.should_stop() end
+  if not run.in_hand then
+    read(run, math.min(until_ms, run.now() + wait_ms))
+    allow_slice(run, until_ms)
+  end
+  local has_read = run.in_hand[1] ~= nil
+  if not (handle_all(run) and follow_clock(run)) then return not run.host.should_stop() end
+  if is_commit_due(run, has_read) then schedule.commit_if_affordable(run) end
+  schedule.keep_time(run)
+  run.progress:tick()
+  return has_more(run, has_read)
+end
+
+-- A run has recovered once it has committed the work that failed. Its input may have shrunk since.
+local function check_recovery(run)
+  if run.windows and run.windows.is_due then return end
+  if run.counts.records < run.recovers_at and run:lag() > 0 then return end
+  if run.script.commit_every then commit(run) end
+  run.recovers_at = nil
+end
+
+local function end_replay(run)
+  commit(run) -- `on_commit` sees the last replayed records while its output is still dropped.
+  if run.replay_failures > 0 then run.notify(REPLAY_FAILED:format(run.replay_failures)) end
+  if run.checkpoint:end_replay() then committer.commit(run) end
+end
+
+--- Returns whether the run continues.
+---@param run sediment.job.run
+---@param until_ms number by the host's monotonic clock
+---@param wait_ms integer for records
+---@return boolean
+function step.take(run, until_ms, wait_ms)
+  if advance(run, until_ms, wait_ms) then
+    if run.recovers_at then check_recovery(run) end
+    return true
+  end
+  if not run.replay or run.host.should_stop() then return false end
+  end_replay(run)
+  return true
+end
+
+return step

@@ -1,0 +1,157 @@
+-- What a job with tables saves: its record in __sediment_jobs, and the partitions that have moved.
+local JobRecord = require "sediment.job.commit.job_record"
+local disk = require "disk"
+local errors = require "sediment.base.errors"
+local fixture = require "job.fixture"
+local offsets = require "sediment.local.offsets"
+local positions = require "sediment.admin.positions"
+local scripts = require "scripts"
+local support = require "support"
+local waits = require "sediment.local.waits"
+
+local drain, fails, contents = fixture.drain, fixture.fails, fixture.contents
+local store, input, counts
+
+local function counter(more)
+  return fixture.script({
+    init = function(_, own) counts = assert(own:kv "counts") end,
+    on_record = function(r) assert(counts:incr(r.key, 1, { init = 0 })) end,
+  }, more)
+end
+
+local function clear()
+  for key in counts:pairs() do assert(counts:delete(key)) end
+end
+
+local function append(p) assert(input:append("k" .. p, "v", { partition = p })) end
+
+local function count_keys(name, pattern)
+  local topic, count = assert(store:topic(name)), 0
+  for p = 0, topic:partitions() - 1 do
+    for _, key in topic:records { partition = p } do
+      if key:find(pattern) then count = count + 1 end
+    end
+  end
+  return count
+end
+
+local function records() return count_keys("__sediment_jobs", "^job/g$") end
+local function commits() return count_keys("__consumer_offsets", "^%z\1") end
+
+describe("a job with tables", function()
+  before_each(function() store, input = fixture.begin { partitions = 4, retention_ms = -1 } end)
+  after_each(fixture.cleanup)
+
+  it("commits and flushes only what has moved, and writes its record once", function()
+    append(0)
+    assert(drain(counter()))
+    local before, flush, flushed = commits(), waits.flush, {}
+    finally(function() waits.flush = flush end)
+    function waits.flush(topic, p)
+      flushed[#flushed + 1] = p
+      return flush(topic, p)
+    end
+    append(1)
+    local job = assert(store:job(counter()))
+    assert(job:wait())
+    append(3)
+    assert(job:wait() and job:close())
+    assert.same({ 2, { 1, 3 }, 1 }, { commits() - before, flushed, records() })
+    assert.equal(0, drain(counter()).records)
+  end)
+
+  it("commits the partitions that are added while it runs", function()
+    local job = assert(store:job(counter { order = "timestamp", idle_ms = 0 }))
+    assert(job:wait() and input:alter { partitions = 7 })
+    append(6)
+    assert(job:wait() and job:close())
+    local group = offsets.of_group(store, "g")
+    assert.equal(0, group:all().t[5].offset)
+    assert(group:forget { t = { group:all().t[5] } })
+    fails("policy", "are gone", counter())
+  end)
+
+  it("still knows its schema and its tables after a seek", function()
+    append(0)
+    append(0)
+    assert(drain(counter()))
+    positions.seek(store, "g", "latest", { topics = { "t" } })
+    fails("policy", "schema has changed", counter { schema = 2 })
+    assert(store:delete_topic "counts")
+    fails("policy", "'counts'.*recreated", counter())
+  end)
+
+  it("identifies any number of tables", function()
+    local names = {}
+    for i = 1, 12 do names[i] = ("x"):rep(200) .. i end
+    local script = counter { init = function(_, own)
+      counts = assert(own:kv "counts")
+      for _, name in ipairs(names) do assert(assert(own:kv(name)):put("k", 1)) end
+    end }
+    assert.same({}, drain(script).warnings)
+    assert(store:delete_topic(names[9]))
+    fails("policy", "x9', which has some of the job's state", script)
+  end)
+
+  it("continues with a warning if its record is gone, and still notices a new schema", function()
+    append(2)
+    assert(drain(counter()) and store:delete_topic "__sediment_jobs")
+    fails("policy", "schema has changed", counter { schema = 2 })
+    append(2)
+    assert.matches("record in topic __sediment_jobs is gone", drain(counter()).warnings[1])
+    assert.same({ {}, { k2 = "2" } }, { drain(counter()).warnings, contents "counts" })
+  end)
+
+  it("keeps the record's words in its commits while it may not write the record", function()
+    local write = JobRecord.write
+    finally(function() JobRecord.write = write end)
+    function JobRecord.write(_, _, update)
+      if update.value then errors.fail("unauthorized", "no access") end
+    end
+    append(1)
+    assert.matches("without access to topic __sediment_jobs", drain(counter()).warnings[1])
+    fails("policy", "schema has changed", counter { schema = 2 })
+    assert(store:delete_topic "counts")
+    fails("policy", "'counts'.*recreated", counter())
+    assert(drain(counter { on_reset = clear }))
+    JobRecord.write = write
+    assert.same({ {}, 1 }, { drain(counter()).warnings, records() })
+    assert.same({ k1 = "1" }, contents "counts")
+  end)
+
+  it("hands over to a checkpoint with what its idle partitions were not told", function()
+    append(0)
+    local job = assert(store:job(counter { on_record = type }))
+    assert(job:wait() and job:close())
+    append(1)
+    assert(drain(counter()))
+    assert.equal(0, drain(counter { checkpoint = true }).records)
+    assert.same({ k1 = "1" }, contents "counts")
+  end)
+
+  it("has its output topics listed by erase, which leaves its commits alone", function()
+    assert(input:alter { cleanup_policy = "compact" } and input:append("a", "v"))
+    assert(drain(counter()))
+    assert.same({ "counts" }, assert(input:erase { "a" }).output_topics)
+    assert.no_matches("erased", store:group("g").offsets.t[0].metadata)
+  end)
+
+  it("loads no module of checkpoints", function()
+    append(0)
+    local directory = support.foreign()
+    disk.write(directory .. "s.lua", [[
+      local window
+      return {
+        topics = { "t" }, exactly_once = true, checkpoint = false,
+        init = function(_, own) window = own:window("w", { size_ms = "1d", on_close = type }) end,
+        on_record = function(r) window:add(r.key, r, function() return 1 end) end,
+        on_done = function()
+          for name in pairs(package.loaded) do print(name) end
+        end,
+      }]])
+    local loaded = support.succeeded(
+      scripts.sediment(directory, "run", "s.lua", "--store", fixture.path))
+    assert.matches("sediment.job.commit.table_job", loaded)
+    assert.no_matches("sediment.job.checkpoint", loaded)
+  end)
+end)

@@ -1,0 +1,104 @@
+-- Jobs with a state on a cluster: recreated inputs, and the record of a job with tables.
+local Scheduler = require "sediment.scheduler"
+local kafka = require "sediment.kafka.core"
+local real = require "kafka.real"
+local support = require "support"
+
+local PATIENCE_MS = 60000
+
+describe("a job on a cluster", function()
+  local input, store, name, jobs
+
+  before_each(function()
+    input, store, name = real.topic_of()
+    jobs = {}
+    function Scheduler.blocking.host.log() end
+  end)
+  after_each(function()
+    for _, job in ipairs(jobs) do job:close() end
+    Scheduler.blocking.host.log = nil
+    real.close_all()
+    support.cleanup()
+  end)
+
+  local function start(script)
+    script.group, script.topics = script.group or name, { name }
+    jobs[#jobs + 1] = assert(store:job(script, { state_dir = support.foreign() .. "state" }))
+    return jobs[#jobs]
+  end
+
+  local function fill(topic, values)
+    for value in values:gmatch "." do assert(topic:append("k", value)) end
+  end
+
+  -- Another connection does it, so the job's consumer is not told.
+  local function refill(values)
+    local other = real.open()
+    assert(other:delete_topic(name))
+    fill(assert(real.await(60, function()
+      local again = other:topic(name, {})
+      return again and again:latest() == 0 and again
+    end)), values)
+  end
+
+  local function refill_while_running(script, values)
+    local seen = ""
+    function script.on_record(r) seen = seen .. r.value end
+    fill(input, "ab")
+    local job = start(script)
+    assert(job:wait(PATIENCE_MS))
+    refill(values)
+    local done, message, code = job:wait(PATIENCE_MS)
+    if code == "unknown_topic" then return nil end -- Its consumer has seen the deletion.
+    return done and seen or message
+  end
+
+  for _, values in ipairs { "x", "xy", "xyz" } do
+    it("stops with a checkpoint if its input is refilled with " .. values, function()
+      local outcome = refill_while_running({ checkpoint = true }, values)
+      if outcome then assert.matches("recreated, and the log cannot rebuild", outcome) end
+    end)
+
+    it("without an output starts again if its input is refilled with " .. values, function()
+      local outcome = refill_while_running({ exactly_once = true, checkpoint = false }, values)
+      if outcome then assert.matches(values .. "$", outcome) end
+    end)
+  end
+
+  it("is stopped by a table that was refilled with the same records", function()
+    if not kafka.topic_id(input) then return pending "this librdkafka reports no topic ids" end
+    local counts
+    local script = {
+      exactly_once = true, checkpoint = false,
+      init = function(_, own) counts = assert(own:kv(name .. "-counts")) end,
+      on_record = function(r) assert(counts:put(r.key, r.value)) end,
+    }
+    fill(input, "a")
+    local job = start(script)
+    assert(job:wait(PATIENCE_MS) and job:close() and store:delete_topic(name .. "-counts"))
+    fill(assert(real.await(60, function()
+      local again = store:topic(name .. "-counts", { cleanup_policy = "compact" })
+      return again and again:latest() == 0 and again
+    end)), "aaaa")
+    assert.matches("deleted or recreated", (select(2, start(script):wait(PATIENCE_MS))))
+  end)
+
+  -- The transaction stays open for a minute, so no spec that uses that topic may follow.
+  it("finds its record behind another producer's open transaction", function()
+    local counts
+    local script = {
+      exactly_once = true, checkpoint = false,
+      init = function(_, own) counts = assert(own:kv(name .. "-counts")) end,
+      on_record = function(r) assert(counts:incr(r.key, 1, { init = 0 })) end,
+    }
+    local job = start(script)
+    assert(job:wait(PATIENCE_MS) and job:close())
+    real.transact(assert(store:topic "__sediment_jobs"), "__sediment_jobs", "open:1")
+    fill(input, "a")
+    job = start(script)
+    assert(job:wait(PATIENCE_MS) and job:close())
+    job = start(script)
+    assert(job:wait(PATIENCE_MS))
+    assert.same({}, job:stats().warnings)
+  end)
+end)
