@@ -200,14 +200,14 @@ describe("another table", function()
     end
   end)
 
-  it("logs the warning at the first update after a change of the configs", function()
+  it("logs the warning at the first wait after a change of the configs", function()
     local lines = {}
     local store = support.open(support.path(), { scheduler = {
       wait = error, spawn = error, log = function(line) lines[#lines + 1] = line end,
     } })
     local t = assert(store:kv "t")
-    assert(t:put("k", 1) and t:update() and #lines == 0)
-    assert(store:topic("t"):alter { cleanup_policy = "compact,delete" } and t:update())
+    assert(t:put("k", 1) and t:wait(0) and #lines == 0)
+    assert(store:topic("t"):alter { cleanup_policy = "compact,delete" } and t:wait(0))
     assert.matches("retention can delete live keys of the table t", lines[1])
   end)
 

@@ -152,7 +152,6 @@ local function add_update_methods(Table, check_open)
   function Table:update()
     check_open(self, "update")
     if self.log.waits_on_network then self.scheduler:mode("update", "wait", 2) end
-    if self.longest_life_ms > 0 then retention.check(self) end
     return self.run_update(self)
   end
 
@@ -164,6 +163,7 @@ local function add_update_methods(Table, check_open)
     check_open(self, "wait")
     check.timeout("wait", 1, timeout_ms, 2)
     if timeout_ms ~= 0 or self.log.waits_on_network then self.scheduler:mode("wait", "wait", 2) end
+    retention.check(self)
     return failures.catch(self.run_wait, self, core.monotonic_ms() + (timeout_ms or math.huge))
   end
 end

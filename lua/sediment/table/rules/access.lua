@@ -30,7 +30,7 @@ local access = { UNCOMMITTED = -1 } -- the offset and partition of a buffered re
 ---@field least_offset integer that a condition can name
 ---@field options table<string, table> by method
 
-local HUGE, type = math.huge, type
+local HUGE, getmetatable, next, type = math.huge, getmetatable, next, type
 
 local OPTIONS = {
   put = "headers if_offset if_partition keep_ttl partition sync timestamp ttl",
@@ -108,7 +108,12 @@ function access.ttl_ms(method, argument, ttl)
   if ttl == nil then return nil end
   if durations[ttl] then return durations[ttl] end
   local is_usual = type(ttl) == "number" and ttl >= 1 and ttl < USUAL_MS_MAX and ttl % 1 == 0
-  if is_usual then return floor(ttl) end
+  if is_usual then
+    if duration_count < DURATIONS_MAX / 2 then -- Numbers that vary must not flush the texts.
+      durations[ttl], duration_count = floor(ttl), duration_count + 1
+    end
+    return (floor(ttl))
+  end
   local ms, problem = core.ttl_ms(ttl)
   if problem then usage.reject(method, argument, "ttl: " .. problem) end
   if type(ttl) ~= "string" then return ms end

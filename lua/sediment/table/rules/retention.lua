@@ -1,7 +1,8 @@
 -- Whether a topic's retention can delete live keys, and what a table says about that.
 --
 -- A table remembers the longest life that its writes have asked for. It compares that with the
--- configs when it rises, and when `update` or `stats` finds that the configs have changed.
+-- configs when it rises, and when `wait`, `stats` or the background finds that they have
+-- changed.
 local check = require "sediment.base.check"
 local core = require "sediment.core"
 local deadlines = require "sediment.table.rules.deadlines"

@@ -6,6 +6,7 @@ local core = require "sediment.core"
 local failures = require "sediment.table.update.failures"
 local idle_poller = require "sediment.table.update.idle_poller"
 local offsets = require "sediment.table.rules.returned_offsets"
+local retention = require "sediment.table.rules.retention"
 local transient = require "sediment.base.transient"
 local lock = require "sediment.table.update.lock"
 
@@ -49,6 +50,7 @@ end
 -- Returns as `wait`. That verifies the log at each call, which an idle table must not.
 local function await(tbl)
   if not idle_poller.is_idle(tbl) then return tbl:wait(Poller.until_tick(1)) end
+  retention.check(tbl)
   local _, message, code = failures.catch(idle_poller.await_unread, tbl, math.huge, tbl.partitions)
   if message then return nil, message, code end
   return 0
