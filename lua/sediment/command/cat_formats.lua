@@ -61,7 +61,7 @@ function Formats:write(printer, buffer, span, to)
     if self:matches(r.key) and convert(self, r) then
       self.buffer:clear()
       local _, failure, why = self.buffer:add(r.offset, r.key, r.value, r.timestamp, r.headers)
-      errors.fail(why, failure)
+      if failure then errors.fail(why, failure) end
       local done, message, code = printer:write(io.stdout, self.buffer, 1, 1, span.partition)
       if not done then return nil, message, code end
     end
