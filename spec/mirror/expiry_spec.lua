@@ -1,4 +1,5 @@
 -- What a shared target takes for an expiry, for a deletion and for another site's record.
+local disk = require "disk"
 local sediment = require "sediment"
 local sites = require "mirror.sites"
 local support = require "support"
@@ -120,30 +121,30 @@ describe("a site", function()
       end
     end)
 
-    local function end_keys()
-      assert(old.topic:append("expired", nil, { timestamp = support.now + MINUTE }))
-      assert(old.topic:append("deleted", nil))
-    end
-
     it("keeps another's value", function()
       mirror(old, hub, "old")
       assert(hub.topic:append("expired", "new") and hub.topic:append("deleted", "new"))
-      end_keys()
+      assert(old.topic:append("expired", nil, { timestamp = support.now + MINUTE }))
+      assert(old.topic:append("deleted", nil))
       assert.same({}, mirror(old, hub, "old").warnings)
       assert.same({ "new" }, { value_of(hub, "expired"), value_of(hub, "deleted") })
     end)
 
     for name, send in pairs { copy = sites.copy, mirror = mirror } do
       it("lets a queue on the target of a " .. name .. " offer only the deletion", function()
-        end_keys()
-        send(old, hub)
+        local directory = support.foreign()
+        local extract = "tar --warning=no-timestamp -xzf spec/compat/data/expiries-4.tar.gz -C '%s'"
+        assert.equal(0, disk.run(extract:format(directory)))
+        local released = { path = directory .. "store", name = "plain" }
+        released.store = support.open(released.path)
+        send(released, hub)
         local deleted = {}
         assert(assert(hub.store:queue("t", { group = "g" })):work(function(task)
           for _, record in ipairs(task.records) do
             if not record.value then table.insert(deleted, record.key) end
           end
         end, { timeout_ms = 0 }))
-        assert.same({ "deleted" }, deleted)
+        assert.same({ 8, { "d" } }, { hub.topic:latest(), deleted })
       end)
     end
   end)
