@@ -65,7 +65,8 @@ local function explain_missing(source, progress, p, part)
   local log = source.log
   if not source.is_cluster then
     local is_gap = Progress.last(part).offset >= log:earliest(p)
-    return is_gap and not log:may_compact(p) and "undone" or nil
+    if is_gap and not log:may_compact(p) then return "undone" end
+    return nil
   end
   if source.is_compacted or has_expired(source, part) then return nil end
   if progress.source_topic_id and source.topic_id then return nil end

@@ -65,7 +65,7 @@ local function placement_warning(self)
   local is_count_fresh = self.compared and self.source_count == source.count
   if not (target.is_cluster and is_count_fresh) then self.target_count = target.log:count() end
   local warning = mismatches.placement(source.count, self.target_count, self.partitioners:names())
-  return warning and has_keys(self) and warning or nil
+  if warning and has_keys(self) then return warning end
 end
 
 local function compare(self)
