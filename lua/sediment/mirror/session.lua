@@ -63,6 +63,7 @@ local REJECTIONS = {
 ---@field is_awaited? boolean a caller waits for the end of the pass
 ---@field is_fatal? boolean its failure must stop the mirror
 ---@field moved_ms integer when it last sent records, by the wall clock
+---@field refreshed_ms number when the configs and the target were last checked
 ---@field stepped_ms number when the last step has ended
 ---@field pause_ms integer the engine's pause before the next step
 local Session = {}

@@ -108,7 +108,7 @@ end
 --- Moves a new progress to where a plain copy of the source has ended. Returns whether it has.
 ---@param session sediment.mirror.session
 ---@param progress sediment.mirror.progress
----@return boolean
+---@return boolean?
 function existing_copies.continue_copy(session, progress)
   local source, log = session.source, session.target.log
   local entries = read_journal(log)
@@ -120,8 +120,8 @@ function existing_copies.continue_copy(session, progress)
   if done then return true end
   if code ~= "exists" and code ~= "offset_out_of_range" then errors.fail(code, message) end
 
-  if session.target.source_id then
-    local _, entry = next(entries)
+  local _, entry = next(entries)
+  if entry and session.target.source_id then
     local is_other_source = entry.topic ~= source.log.name
       or entry.id and entry.id ~= source.topic_id
     if is_other_source then return false end
@@ -130,7 +130,7 @@ function existing_copies.continue_copy(session, progress)
       return false
     end
   end
-  return errors.fail("exists", message)
+  errors.fail("exists", message)
 end
 
 -- ---- a source that was filled from the target ----

@@ -130,7 +130,8 @@ function Progress.decode(text)
   local head, fields, rest = text:match "^([^\n]*)\n([^\n]*)(.*)$"
   if head ~= HEAD then errors.fail("corrupt", UNREADABLE) end
   local progress = decode_line(FIELDS, fields, { "topic", "id", "records", "lost", "rejected" })
-  progress.target_position = position.decode(progress.target_position or "")
+  local in_target = progress.target_position --[[@as string?]]
+  progress.target_position = in_target and position.decode(in_target)
   legacy.convert_target_position(progress)
   progress.partitions = {}
   local p = 0

@@ -193,10 +193,10 @@ end
 -- Returns false if that was missing.
 local function begin_reading(self, p, part, start, to, records)
   local last = self.is_cluster and Progress.last(part)
-  local rereads_last = last and last.offset >= start
-  local from = rereads_last and last.offset or part.offset
+  if last and last.offset < start then last = nil end
+  local from = last and last.offset or part.offset
   self.reading = { p = p, start = start, reader = reader.open(self.log, p, from, to) }
-  return not rereads_last or skip_last_record(self, last, records)
+  return not last or skip_last_record(self, last, records)
 end
 
 -- Call after a gap in the offsets.
