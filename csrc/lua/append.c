@@ -26,6 +26,7 @@ __attribute__((noinline)) static int append_one(lua_State *L, bool async) {
   sdml_topic *t = sdml_topic_self(L, &now);
   sdml_append_options o = { .partition = SDM_ANY_PARTITION, .async = async, .size_limit = sdml_size_limit, .target = t->topic };
   int rc = sdml_gather_one(L, &t->gathered, now, &r, &o);
+  sdml_note_write(L, t);
   if (async) o.flags &= ~(unsigned)SDM_SYNC;
   if (rc == 0 && o.has_ttl) rc = sdm_sweep_enable(t->topic, now);
   if (rc == 0) rc = sdm_topic_append(t->topic, &r, o.partition, o.flags, now, &offset, &where);
@@ -38,7 +39,7 @@ __attribute__((noinline)) static int append_one(lua_State *L, bool async) {
 /* Larger strings go through gather.c, which rejects oversize ones early. */
 enum { PLAIN_BYTES_MAX = 1 << 20 };
 
-static bool takes_plain_appends(const sdml_topic *t) { return t->topic && !t->store->closed && !t->store->has_clock; }
+static bool takes_plain_appends(const sdml_topic *t) { return t->topic && !t->store->closed && !t->store->has_clock && !t->store->watched; }
 
 /* Returns the offset or an error. */
 static inline int64_t append_plain(sdml_topic *t, const char *key, int32_t key_size, const char *value, int32_t value_size, int32_t *where) {
@@ -77,6 +78,7 @@ static int append_batch(lua_State *L) {
   sdml_topic *t = sdml_topic_self(L, &now);
   sdml_append_options o = { .partition = SDM_ANY_PARTITION, .size_limit = sdml_size_limit, .target = t->topic };
   int rc = sdml_gather_batch(L, &t->gathered, now, &count, &o);
+  sdml_note_write(L, t);
   if (rc == 0 && o.has_ttl) rc = sdm_sweep_enable(t->topic, now);
   if (rc == 0) rc = sdm_topic_append_batch(t->topic, t->gathered.records, count, o.partition, o.codec, o.flags, now, &first, &last, &where);
   sdml_gathered_trim(&t->gathered);

@@ -1,4 +1,6 @@
 /* Checks that an argument is an open store or topic. */
+#include <stdio.h>
+
 #include "lua/local.h"
 
 sdml_store *sdml_store_check(lua_State *L, int arg) {
@@ -24,4 +26,26 @@ sdml_topic *sdml_topic_self(lua_State *L, int64_t *now) {
 
 sdml_topic *sdml_topic_check(lua_State *L, int arg) {
   return sdml_topic_require_open(L, luaL_checkudata(L, arg, SDML_TOPIC));
+}
+
+void sdml_note_watched_write(sdml_store *s, const sdm_topic *topic) {
+  const char *name = topic ? sdm_topic_name(topic) : "";
+  bool is_internal = name[0] == '_' && name[1] == '_';
+  if (!is_internal && !s->written[0]) snprintf(s->written, sizeof s->written, "%s", name);
+}
+
+/* core.watch_writes(store, begins) -> at the end, the first topic that this coroutine has written
+** through the store meanwhile, if any. The store may have been closed. */
+int sdml_watch_writes(lua_State *L) {
+  sdml_store *s = luaL_checkudata(L, 1, SDML_STORE);
+  if (lua_toboolean(L, 2)) {
+    s->watched = L;
+    s->written[0] = '\0';
+    return 0;
+  }
+  if (s->watched != L) return 0; /* Another job has begun a watch while this one yielded. */
+  s->watched = NULL;
+  if (!s->written[0]) return 0;
+  lua_pushstring(L, s->written);
+  return 1;
 }

@@ -156,7 +156,7 @@ static int core_set_methods(lua_State *L) {
 static void add_functions(lua_State *L) {
   static const luaL_Reg functions[] = {
     { "open", sdml_store_open }, { "open_partition", sdml_partition_open }, { "bounds", core_bounds },
-    { "expiry_marks", core_expiry_marks }, { "expect_unmarked", core_expect_unmarked },
+    { "expiry_marks", core_expiry_marks }, { "expect_unmarked", core_expect_unmarked }, { "watch_writes", sdml_watch_writes },
     { "reader", sdml_reader_of_topic }, { "load", sdml_reader_load }, { "life", sdml_store_life },
     { "peek_topic", sdml_store_peek_topic }, { "general_defaults", sdml_store_general_defaults },
     { "begin", sdml_begin }, { "store_of", sdml_store_of }, { "forks", core_forks }, { "set_methods", core_set_methods }, { "isyieldable", core_isyieldable },

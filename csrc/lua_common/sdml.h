@@ -37,6 +37,8 @@ typedef struct sdml_store {
   const struct sdm_config_set *defaults;  /* that a local store's handle was opened with */
   sdml_roster *rosters;                   /* that came from it: they go when it is closed */
   unsigned read_flags;                    /* added to those of its readers */
+  lua_State *watched;                     /* with the next, see core.watch_writes */
+  char written[256];
 } sdml_store;
 
 typedef struct sdml_gathered {            /* memory for the records of one call; reused. Zeroed is empty and valid */

@@ -238,6 +238,32 @@ describe("store:job", function()
     assert.equal("101", outer:get "a")
   end)
 
+  it("warns of each kind of write through a handle in a Lua table, and of nothing else", function()
+    -- Only a store without an injected clock has the short paths.
+    local plain = assert(require("sediment").open(support.path(), { background = false }))
+    finally(function() plain:close() end)
+    local app = { topic = assert(plain:topic("outer", {})), kv = assert(plain:kv "outer.kv") }
+    assert(plain:topic("t", {}):append("a", "v"))
+    local function warning(group, on_record)
+      local job = assert(plain:job(fixture.script({ group = group, on_record = on_record }, {})))
+      assert(job:wait() and job:close())
+      return job:stats().warnings[1] or ""
+    end
+    for name, write in pairs {
+      append = function() app.topic:append("k", "v") end,
+      batch = function() app.topic:append_batch { { value = "v" } } end,
+      put = function() app.kv:put("k", "1") end,
+      incr = function() app.kv:incr("n", 1, { init = 0 }) end,
+      transaction = function() plain:transaction(function(tx) tx:put(app.kv, "k", "2") end) end,
+    } do
+      assert.matches("^topic 'outer.*has changed while the script", warning(name, write))
+    end
+    assert.equal("", warning("others", function()
+      assert(plain:transaction(function(tx) return tx:get(app.kv, "k") end))
+      coroutine.wrap(function() assert(app.topic:append("k", "v")) end)()
+    end))
+  end)
+
   it("checks its first read of a key, in every kind of table", function()
     local outer = assert(store:kv "counts")
     fill "a"

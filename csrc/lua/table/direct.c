@@ -39,7 +39,7 @@ static inline int put(sdml_map *m, sdm_table_edit *e, double ttl_ms, int64_t now
 
 int sdml_ffi_map_put(sdml_map *m, const char *key, int key_size, const char *value, int value_size,
                      double ttl_ms, sdml_written *out) {
-  if (!sdml_map_takes_ffi_calls(m) || (key_size | value_size) >= PLAIN_BYTES_MAX) {
+  if (!sdml_map_takes_ffi_writes(m) || (key_size | value_size) >= PLAIN_BYTES_MAX) {
     return USE_BINDING;
   }
   sdm_table_edit e = {key, (size_t)key_size, .value = value, .value_size = value_size};
@@ -56,7 +56,7 @@ static int increment(sdml_map *m, sdm_table_increment *c, int64_t now) {
 
 int sdml_ffi_map_incr(sdml_map *m, const char *key, int key_size, double step, double init,
                       double ttl_ms, sdml_written *out) {
-  if (!sdml_map_takes_ffi_calls(m)) return USE_BINDING;
+  if (!sdml_map_takes_ffi_writes(m)) return USE_BINDING;
   sdm_table_increment c = {{key, (size_t)key_size, .decide = NULL}, step, init, .ttl_ms = ttl_ms};
   int rc = increment(m, &c, sdm_wall_ms());
   *out = sdml_written_by(m, &c.edit);
@@ -87,7 +87,7 @@ static int table_put(lua_State *L) {
   e.key = luaL_checklstring(L, 2, &e.key_size);
   e.value_size = (int32_t)size;
   double ttl_ms = luaL_optnumber(L, 4, 0);
-  sdml_topic_self(L, &now);
+  sdml_note_write(L, sdml_topic_self(L, &now));
   sdml_map *m = sdml_map_check(L, 5);
   return push_written(L, m, &e,
                       (e.key_size | size) < PLAIN_BYTES_MAX ? put(m, &e, ttl_ms, now) : 0);
@@ -100,7 +100,7 @@ static int table_incr(lua_State *L) {
                            .init = luaL_optnumber(L, 4, NAN),
                            .ttl_ms = luaL_optnumber(L, 5, 0)};
   c.edit.key = luaL_checklstring(L, 2, &c.edit.key_size);
-  sdml_topic_self(L, &now);
+  sdml_note_write(L, sdml_topic_self(L, &now));
   sdml_map *m = sdml_map_check(L, 6);
   int rc = increment(m, &c, now), results = push_written(L, m, &c.edit, rc);
   if (rc == 1) sdml_pushint(L, c.sum);

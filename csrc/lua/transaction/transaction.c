@@ -238,6 +238,9 @@ static int buffer_is_stale(lua_State *L) {
 static int buffer_commit(lua_State *L) {
   const buffer *b = check_buffer(L, 1);
   int64_t now = lua_isnoneornil(L, 2) ? sdml_last_now(b->store) : lua_tointeger(L, 2);
+  if (b->store->watched == L) {
+    sdml_note_watched_write(b->store, sdm_transaction_first_written(b->tx));
+  }
   int rc = sdm_transaction_commit(b->tx, now);
   if (rc != SDM_COMMIT_DONE) return push_result(L, rc);
   sdml_pushint(L, rc);
@@ -336,7 +339,7 @@ int sdml_ffi_transaction_start(const buffer *b, sdml_map *m) {
 }
 
 int sdml_ffi_transaction_commit(const buffer *b) {
-  if (!is_plain(b)) return SDML_TRANSACTION_DECLINED;
+  if (!is_plain(b) || b->store->watched) return SDML_TRANSACTION_DECLINED;
   int rc = sdm_transaction_commit(b->tx, sdml_last_now(b->store));
   bool is_flush_due = rc == SDM_COMMIT_DONE && sdm_transaction_is_flush_due(b->tx);
   return is_flush_due ? SDML_TRANSACTION_FLUSH_DUE : rc;

@@ -223,6 +223,7 @@ local function open_run(self)
     return stand_by(self, nil, message)
   end
   self.run = must(run, message, code)
+  watch_outer_writes(self.run)
   self.run.source.consumer.backend.is_interrupted = function()
     return self.is_wanted or self.is_stopping
   end
@@ -230,7 +231,6 @@ end
 
 local function begin_first_run(self)
   self.run:begin()
-  if self.script.exactly_once then watch_outer_writes(self.run, self.script) end
   self.has_started, self.applied_from = true, text_of(self.options.from)
 end
 
