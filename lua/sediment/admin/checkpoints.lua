@@ -165,7 +165,7 @@ end
 ---@param outputs table<string, true> receives its output topics
 local function erase_in(job, name, in_log, groups, outputs)
   local file, report = must(core.checkpoint_inspect(job.store, name)), job.report
-  local ok, failure = pcall(function()
+  errors.with_cleanup(function() file:close() end, function()
     local verdict, saved, flag = judge(job, file, in_log)
     if verdict == "remove" then
       must(file:lock())
@@ -179,15 +179,12 @@ local function erase_in(job, name, in_log, groups, outputs)
       outputs[topic] = true
     end
   end)
-  file:close()
-  if not ok then error(failure, 0) end
 end
 
 -- Returns what jobs with tables have recorded about themselves, by group.
 local function job_records(store)
-  local topic, message, code = store:topic(job_topic.NAME)
-  if code == "unknown_topic" then return {} end
-  return job_topic.read(must(topic, message, code), job_topic.RECORD)
+  local topic = errors.unless("unknown_topic", store.topic, store, job_topic.NAME)
+  return topic and job_topic.read(topic, job_topic.RECORD) or {}
 end
 
 --- The state of a job without a readable checkpoint cannot be searched, so it may have held a key.

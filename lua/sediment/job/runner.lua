@@ -341,10 +341,7 @@ end
 ---@param f function
 ---@return any
 function Run:call_or_close(f, ...)
-  local ok, result = pcall(f, self, ...)
-  if ok then return result end
-  catch(self.close, self)
-  error(result, 0)
+  return errors.undo_on_failure(function() catch(self.close, self) end, f, self, ...)
 end
 
 -- ---- opening ----

@@ -96,7 +96,7 @@ function groups.delete(store, name, delete_more)
     local commits = offsets.of_group(store, name)
     local all, more = commits:all(), delete_more()
     local removed = must(core.checkpoint_remove(store, name))
-    local had_status = must(job_status.delete(store, name))
+    local had_status = job_status.delete(store, name)
     if not next(all) and removed + more == 0 and not had_status then return groups.not_found(name) end
     return commits:forget()
   end)

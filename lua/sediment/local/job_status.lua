@@ -1,11 +1,14 @@
 -- The status that store:job publishes for other processes. docs/format.md specifies its records.
 local Scheduler = require "sediment.scheduler"
 local core = require "sediment.core"
+local errors = require "sediment.base.errors"
 local job_topic = require "sediment.metadata.job_topic"
 local open_table = require "sediment.local.table"
 local status_text = require "sediment.metadata.status_text"
 local tasks = require "sediment.scheduler.tasks"
 local waits = require "sediment.local.waits"
+
+local must = errors.must
 
 local job_status = {}
 
@@ -29,23 +32,23 @@ local LAYOUT = {
 ---@return string
 function job_status.encode(status) return status_text.encode(LAYOUT, status) end
 
--- Standbys ask twice a second, so the table stays with the store.
+-- Standbys ask twice a second, so the table stays with the store. Returns nil without the topic.
 local function current(store)
   local life = core.life(store)
   if life.job_statuses and life.job_statuses:update() then return life.job_statuses end
-  local message, code
-  life.job_statuses, message, code =
-    open_table(store, job_topic.NAME, { prefix = PREFIX }, Scheduler.blocking)
-  return life.job_statuses, message, code
+  local tbl, message, code =
+    errors.catch(open_table, store, job_topic.NAME, { prefix = PREFIX }, Scheduler.blocking)
+  life.job_statuses = tbl
+  if code == "unknown_topic" then return nil end
+  return must(tbl, message, code)
 end
 
 ---@param store any a local one
----@return table<string, sediment.job_status>? by_group, string? message, string? code
+---@return table<string, sediment.job_status> by_group
 function job_status.all(store)
-  local all = {}
-  local state, message, code = current(store)
-  if not state then return code == "unknown_topic" and all or nil, message, code end
-  for key, text in state:pairs() do all[key:sub(#PREFIX + 1)] = status_text.decode(LAYOUT, text) end
+  local all, tbl = {}, current(store)
+  if not tbl then return all end
+  for key, text in tbl:pairs() do all[key:sub(#PREFIX + 1)] = status_text.decode(LAYOUT, text) end
   return all
 end
 
@@ -54,26 +57,22 @@ end
 ---@param group string
 ---@param text string
 ---@param sync boolean
----@return any, any, string?
 function job_status.write(store, group, text, sync)
-  local topic, message, code = store:topic(job_topic.NAME)
-  if code == "unknown_topic" then
-    topic, message, code = tasks.define_topic(store, job_topic.NAME, job_topic.CONFIG)
-  end
-  if not topic then return nil, message, code end
+  local topic = errors.unless("unknown_topic", store.topic, store, job_topic.NAME)
+    or must(tasks.define_topic(store, job_topic.NAME, job_topic.CONFIG))
   local append = sync and waits.append or topic.append
-  return append(topic, PREFIX .. group, text, { partition = 0, sync = sync })
+  must(append(topic, PREFIX .. group, text, { partition = 0, sync = sync }))
 end
 
---- Returns false if the group has no status.
+--- Returns whether the group had a status.
 ---@param store any
 ---@param group string
----@return any, any, string?
+---@return boolean
 function job_status.delete(store, group)
-  local state, message, code = current(store)
-  if not state and code ~= "unknown_topic" then return nil, message, code end
-  if not (state and state:get(PREFIX .. group)) then return false end
-  return state:delete(PREFIX .. group)
+  local tbl = current(store)
+  if not (tbl and tbl:get(PREFIX .. group)) then return false end
+  must(tbl:delete(PREFIX .. group))
+  return true
 end
 
 return job_status

@@ -29,9 +29,8 @@ local Group = {}
 Group.__index = Group
 
 local function describe(self)
-  local group, message, code = self.store:group(self.name)
-  if code == "not_found" then return { members = 0, offsets = {} } end
-  return must(group, message, code)
+  local group = errors.unless("not_found", self.store.group, self.store, self.name)
+  return group or { members = 0, offsets = {} }
 end
 
 --- On a cluster it does not join, because a killed member would block the next run until its

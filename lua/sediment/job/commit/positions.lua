@@ -71,10 +71,8 @@ function Positions:obstacle(saved)
 end
 
 local function existing_partitions(self, topic)
-  local list, message, code = errors.catch(describe, self, { topic })
-  local by_number = {}
-  if code == "unknown_topic" then return by_number end
-  for _, input in ipairs(errors.must(list, message, code)) do
+  local list, by_number = errors.unless("unknown_topic", describe, self, { topic }), {}
+  for _, input in ipairs(list or {}) do
     if input.topic == topic then by_number[input.partition] = input end
   end
   return by_number

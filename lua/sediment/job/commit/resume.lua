@@ -80,12 +80,10 @@ local function lacks_commits(job, topic)
 end
 
 local function used_output(job)
+  local store = job.run.options.store
   for _, name in ipairs(job_commit.sorted(job.record.outputs)) do
-    local topic, message, code = job.run.options.store:topic(name)
-    if code ~= "unknown_topic" then
-      errors.must(topic, message, code)
-      if output_warnings.may_have_records(topic, job.run.is_cluster) then return name end
-    end
+    local topic = errors.unless("unknown_topic", store.topic, store, name)
+    if topic and output_warnings.may_have_records(topic, job.run.is_cluster) then return name end
   end
 end
 

@@ -33,9 +33,8 @@ function StateTopics:restore(marks) self.marks, self.measure_at = marks, 0 end
 -- Returns the next commit's mark, or nil if the topic does not exist, and whether the old one fits.
 local function update(self, name)
   local outbox = self.outbox
-  local topic, message, code = outbox.store:topic(name)
-  if code == "unknown_topic" then return nil, false end
-  errors.must(topic, message, code)
+  local topic = errors.unless("unknown_topic", outbox.store.topic, outbox.store, name)
+  if not topic then return nil, false end
   local function count_added() return outbox:count_writes(name) end
   return topic_marks.update(topic, self.marks[name], count_added, not self.has_measured)
 end

@@ -100,9 +100,7 @@ local function publish(self)
   local is_urgent = last.state ~= state or last.from ~= self.applied_from
   if not is_urgent and now - last.at < REPORT_MS then return end
   local text = job_status.encode(check.copy_with(self.stats, "from", self.applied_from))
-  if text ~= last.text then
-    must(job_status.write(self.store, self.script.group, text, is_urgent))
-  end
+  if text ~= last.text then job_status.write(self.store, self.script.group, text, is_urgent) end
   self.published = { text = text, state = state, from = self.applied_from, at = now }
 end
 
@@ -158,12 +156,10 @@ end
 -- Returns whether this process runs the job.
 local function lead(self)
   if self.connect or self.lock then return true end
-  local lock, message, code = core.checkpoint_open(self.store, "\0job " .. self.script.group)
-  if code ~= "busy" then must(lock, message, code) end
-  local ok, statuses = pcall(function() return must(job_status.all(self.store)) end)
-  if not ok and lock then lock:close() end
-  if not ok then error(statuses, 0) end
-  local status = statuses[self.script.group]
+  local group = self.script.group
+  local lock = errors.unless("busy", core.checkpoint_open, self.store, "\0job " .. group)
+  local function release() return lock and lock:close() end
+  local status = errors.undo_on_failure(release, job_status.all, self.store)[group]
   if not lock then return stand_by(self, status) end
   self.lock, self.applied_from = lock, status and status.from
   self.life.on_close = self.life.on_close or setmetatable({}, { __mode = "k" })

@@ -5,6 +5,7 @@ local check = require "sediment.base.check"
 local cluster_configs = require "sediment.topic.cluster_configs"
 local consumer_options = require "sediment.consumer.options"
 local core = require "sediment.core"
+local errors = require "sediment.base.errors"
 local job_script = require "sediment.job.script"
 local service = require "sediment.scheduler.service"
 local tasks = require "sediment.scheduler.tasks"
@@ -71,17 +72,15 @@ local function difference(topic, definition)
 end
 
 local function create_topics(engine, define)
+  local store = engine.store
   for _, definition in ipairs(engine.script.definitions) do
-    local topic, message, code = engine.store:topic(definition.name)
+    local topic = errors.unless("unknown_topic", store.topic, store, definition.name)
     local differs = topic and difference(topic, definition)
     if differs then engine:notify(DIFFERS:format(definition.name, differs)) end
-    if code == "unknown_topic" then
-      topic, message, code =
-        usage.relay("job", pcall(define, engine.store, definition.name, definition.given))
+    if not topic then
+      errors.must(usage.relay("job", pcall(define, store, definition.name, definition.given)))
     end
-    if not topic then return nil, message, code end
   end
-  return true
 end
 
 ---@param store any
@@ -101,8 +100,8 @@ function hosted.open(store, given, given_options, backend)
     scheduler = scheduler,
     connect = backend.connect and function() return backend.connect(script, options) end,
   }
-  local done, message, code = create_topics(engine, backend.define_topic)
-  if not done then return nil, message, code end
+  local _, message, code = errors.catch(create_topics, engine, backend.define_topic)
+  if message then return nil, message, code end
   return service.start(setmetatable({
     name = script.group, label = "job " .. check.shown(script.group), engine = engine,
     scheduler = scheduler, is_orphaned = function() return life.closed end,

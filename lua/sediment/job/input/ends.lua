@@ -56,9 +56,9 @@ end
 ---@param known sediment.job.offsets
 ---@return sediment.job.offsets
 function ends.with_commits(store, name, known)
-  local group, message, code = store:group(name)
-  if code == "not_found" then return known end
-  for topic, commits in pairs(must(group, message, code).offsets) do
+  local group = errors.unless("not_found", store.group, store, name)
+  if not group then return known end
+  for topic, commits in pairs(group.offsets) do
     known[topic] = known[topic] or {}
     for p, commit in pairs(commits) do known[topic][p] = known[topic][p] or commit.offset end
   end

@@ -235,9 +235,9 @@ end
 function Merge:read_before(log_ends, max)
   local follow = self.follow
   self.follow, self.ends = false, log_ends
-  local spans, message, code = errors.catch(self.read, self, max, 0)
-  self.follow, self.ends = follow, nil
-  if must(spans, message, code)[1] then return spans end
+  local function restore() self.follow, self.ends = follow, nil end
+  local spans = errors.with_cleanup(restore, self.read, self, max, 0)
+  if spans[1] then return spans end
   for _, queue in ipairs(self.queues) do queue.drained = false end
   return spans
 end

@@ -114,9 +114,8 @@ local function cluster_logs(topic)
 end
 
 local function may_be_compacted(topic)
-  local config, message, code = topic:config()
-  if code == "unauthorized" then return true end
-  return tostring(must(config, message, code)["cleanup.policy"]):find "compact" ~= nil
+  local config = errors.unless("unauthorized", topic.config, topic)
+  return not config or tostring(config["cleanup.policy"]):find "compact" ~= nil
 end
 
 ---@param store sediment.store

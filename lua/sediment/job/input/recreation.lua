@@ -53,9 +53,9 @@ local function is_recreated(topic)
   if not topic.checked then return false end
   local fingerprint = topic.checked.fingerprint
   local at = { offset = fingerprint.offset + 1, fingerprints = { fingerprint } }
-  local log, message, code = errors.catch(partitions.log_of, topic.handle, topic.checked.partition)
-  if code == "unknown_partition" then return true end
-  return partitions.is_other_log(position.check(at, errors.must(log, message, code)))
+  local p = topic.checked.partition
+  local log = errors.unless("unknown_partition", partitions.log_of, topic.handle, p)
+  return not log or partitions.is_other_log(position.check(at, log))
 end
 
 --- Lets the next check cover the idle topics too.
