@@ -81,6 +81,13 @@ local function has_all_inputs(store, saved)
   return not saved.incomplete_log
 end
 
+local function count_gaps(topic, p)
+  local from, to = must(topic:earliest(p)), must(topic:latest(p))
+  local count = to - from
+  for _ in topic:records { partition = p, from = from, to = to } do count = count - 1 end
+  return count
+end
+
 --- Whether compaction has removed other records too, as it may during the erasure itself.
 ---@param job sediment.erasure_job
 ---@param saved table
@@ -89,13 +96,8 @@ local function lacks_others(job, saved)
   local missing = 0
   for name, partitions in pairs(saved.positions) do
     local topic = must(job.store:topic(name))
-    local is_compacted = must(topic:config())["cleanup.policy"]:find "compact"
-    for p in pairs(is_compacted and partitions or {}) do
-      local from, to = must(topic:earliest(p)), must(topic:latest(p))
-      missing = missing + to - from
-      for _ in topic:records { partition = p, from = from, to = to } do
-        missing = missing - 1
-      end
+    if must(topic:config())["cleanup.policy"]:find "compact" then
+      for p in pairs(partitions) do missing = missing + count_gaps(topic, p) end
     end
   end
   return missing > job.report.records
@@ -123,13 +125,23 @@ local function mark(store, group, flag)
   must(commits:flush())
 end
 
+-- Whether a job whose state has none of the keys gets the right one without its checkpoint.
+local function can_do_without(job, saved, has_counted)
+  if saved.needs_replay then
+    if has_counted or next(saved.history.reads) then return false end
+    return not lacks_others(job, saved)
+  end
+  local reads_output = saved.token ~= nil and saved.history.feedback
+  return not (reads_output and lacks_others(job, saved)) -- on_reset would count the rest again.
+end
+
 ---@param job sediment.erasure_job
 ---@param file any
 ---@param in_log boolean
 ---@return "remove"|"list"|nil
 ---@return table saved the checkpoint's metadata
 ---@return "erased"|"pruned"|nil flag for the commits of an exactly-once job
-local function judge(job, file, in_log)
+local function decide(job, file, in_log)
   local loaded, message, code = file:load(true)
   if code == "not_found" then return nil, {} end
   if code == "corrupt" then
@@ -146,13 +158,13 @@ local function judge(job, file, in_log)
     return "remove", saved
   end
   local occurs, may_occur, has_counted = search(file, job.keys)
-  if is_removable and has_read and saved.needs_replay and not may_occur then
-    is_removable = not (has_counted or next(saved.history.reads) or lacks_others(job, saved))
-  elseif is_removable and has_read and is_once and saved.history.feedback and not may_occur then
-    is_removable = not lacks_others(job, saved) -- on_reset would count the rest again.
+  if is_removable and has_read and not may_occur then
+    is_removable = can_do_without(job, saved, has_counted)
   end
-  if is_removable and (occurs or has_read and (may_occur or has_inputs)) then
-    return "remove", saved, is_once and (may_occur and "erased" or "pruned") or nil
+  local may_hold_key = occurs or has_read and (may_occur or has_inputs)
+  if is_removable and may_hold_key then
+    if not is_once then return "remove", saved end
+    return "remove", saved, may_occur and "erased" or "pruned"
   end
   local has_looked_up = in_log and saved.history and saved.history.reads[job.name]
   return (has_read or has_looked_up or may_occur) and "list" or nil, saved
@@ -166,18 +178,17 @@ end
 local function erase_in(job, name, in_log, groups, outputs)
   local file, report = must(core.checkpoint_inspect(job.store, name)), job.report
   errors.with_cleanup(function() file:close() end, function()
-    local verdict, saved, flag = judge(job, file, in_log)
+    local verdict, saved, flag = decide(job, file, in_log)
     if verdict == "remove" then
       must(file:lock())
-      verdict, saved, flag = judge(job, file, in_log) -- A run may have replaced it.
+      verdict, saved, flag = decide(job, file, in_log) -- A run may have replaced it.
     end
     if flag then mark(job.store, saved.group, flag) end
     if verdict == "remove" then report.checkpoints = report.checkpoints + must(file:remove()) end
     local label = saved.group or name -- A group can have a checkpoint and a proposal.
     groups[label] = groups[label] or verdict == "list"
-    for topic in pairs(verdict and saved.history and saved.history.outputs or {}) do
-      outputs[topic] = true
-    end
+    if not (verdict and saved.history) then return end
+    for topic in pairs(saved.history.outputs) do outputs[topic] = true end
   end)
 end
 

@@ -175,7 +175,8 @@ local function field_problem(name, value)
   if not is then
     return ("unknown field '%s'; the fields are %s"):format(tostring(name), field_names())
   end
-  if type(value) == is or is == "format" or words and words[value] then return nil end
+  if type(value) == is or is == "format" then return nil end
+  if words and words[value] then return nil end
   local may = { is ~= "word" and is or nil }
   for _, word in pairs(words or {}) do may[#may + 1] = word end
   table.sort(may)
@@ -191,8 +192,9 @@ local function problem_of(given)
   if given.key and given.exactly_once and not given.checkpoint then
     return "key: with checkpoint = false there is no state to select; use a table"
   end
-  for _, name in ipairs(given.checkpoint == nil and { "schema", "rebuild", "on_reset" } or {}) do
-    if given[name] ~= nil then return name .. ": requires checkpoint = true" end
+  for _, name in ipairs { "schema", "rebuild", "on_reset" } do
+    local lacks_state = given[name] ~= nil and given.checkpoint == nil
+    if lacks_state then return name .. ": requires checkpoint = true" end
   end
   local every = given.commit_every
   if every and (every < 1 or every % 1 ~= 0) then
@@ -227,11 +229,11 @@ local function to_read(given, names, definitions)
   end
   local from, message = names_in(given.from or names, "from")
   if not from then return nil, message end
+  if not given.from then
+    for _, definition in ipairs(definitions) do from[#from + 1] = definition.name end
+  end
   for _, name in ipairs(from) do
     if given.from or name ~= given.dead_letter then add(name) end
-  end
-  for _, d in ipairs(given.from and {} or definitions) do
-    if d.name ~= given.dead_letter then add(d.name) end
   end
   if seen[given.dead_letter] then return nil, "dead_letter: must not be an input topic" end
   if given.dead_letter == offsets.TOPIC then

@@ -105,9 +105,9 @@ function Replay:objection(is_empty)
   local commit, state = assert(self.commit), self.checkpoint:fingerprint()
   if state == commit.state then return nil end
   if is_empty and not commit.first then return nil end
-  local cause = self.doubt
-  if not cause and self:is_comparable() then cause = commit.pruned and ERASED or CAUSES end
-  return cause and DIFFERS .. ": " .. cause
+  if self.doubt then return DIFFERS .. ": " .. self.doubt end
+  if not self:is_comparable() then return nil end
+  return DIFFERS .. ": " .. (commit.pruned and ERASED or CAUSES)
 end
 
 return Replay

@@ -160,7 +160,8 @@ return function(job)
     resetting = facts.resetting, incomplete_log = facts.incomplete,
     is_done = facts.done == true and job.record.newest.token ~= nil,
   }
-  local reason = lost or change_of_script(job) or run.positions:obstacle(saved) or run.interruption
+  local reason = lost or change_of_script(job) or run.positions:obstacle(saved)
+  reason = reason or run.interruption
   if not reason then return saved end
   if run.options.keep_state then return keep_tables(run, saved, reason, lost ~= nil) end
   if lost then stop.with_tables(lost) end

@@ -147,10 +147,12 @@ local function input_topics(self)
 end
 
 local function stand_by(self, status, message)
-  local has_failed = status and status.state == "failed"
   self.has_stood_by = true
-  set_state(self, "standby", has_failed and status.error or message,
-    has_failed and status.code or nil)
+  if status and status.state == "failed" then
+    set_state(self, "standby", status.error, status.code)
+  else
+    set_state(self, "standby", message)
+  end
 end
 
 -- Returns whether this process runs the job.
@@ -319,10 +321,11 @@ local function fail(self, raised)
   end_run(self)
   if self.life.closed then
     set_state(self, "stopped")
-  else
-    set_state(self, "failed", code == "script" and message or in_library_terms(message),
-      code == "usage" and "policy" or code or "io")
+    return REPORT_MS
   end
+  if code ~= "script" then message = in_library_terms(message) end
+  if code == "usage" then code = "policy" end
+  set_state(self, "failed", message, code or "io")
   return REPORT_MS
 end
 
@@ -331,7 +334,8 @@ local function measure(self, is_resting)
   for name, count in pairs(self.run.committed) do self.stats[name] = count end
   local now = core.monotonic_ms()
   if self.connect and self.retry.message then return end
-  if not is_resting and (self.connect or now < (self.measure_at or 0)) then return end
+  local is_due = not self.connect and now >= (self.measure_at or 0)
+  if not (is_resting or is_due) then return end
   self.stats.lag, self.measure_at = self.run:lag(), now + STANDBY_MS
 end
 
@@ -344,8 +348,9 @@ local function perform(self, f, ...)
   if self.stats.state ~= "failed" then ok, delay_ms = pcall(f, self, ...) end
   self.fiber = nil
   if not ok then delay_ms = fail(self, delay_ms) end
-  if self.run then pcall(measure, self, f ~= work or completed ~= self.completed) end
-  if self.published and (f ~= work or completed ~= self.completed) then self.published.at = 0 end
+  local is_resting = f ~= work or completed ~= self.completed
+  if self.run then pcall(measure, self, is_resting) end
+  if self.published and is_resting then self.published.at = 0 end
   try_to_publish(self)
   if self.stats.state == "failed" and self.scheduler == Scheduler.blocking then unlock(self) end
   local notices = self.notices

@@ -31,9 +31,8 @@ end
 ---@return sediment.job.host
 return function(engine)
   local scheduler, life = engine.scheduler, engine.life
-  local is_scheduled = scheduler ~= Scheduler.blocking
   local appends = engine.appends -- An exactly-once job has its appends in its outbox instead.
-  return {
+  local host = {
     clock = { monotonic_ms = core.monotonic_ms, wall_ms = engine.now },
     should_stop = function() return engine.is_stopping or life.closed or scheduler:stopping() end,
     notify = function(message) engine:notify(message) end,
@@ -43,6 +42,7 @@ return function(engine)
     will_retry = function(message) return engine:will_retry(message) end,
     flush_output = succeed, output_failure = nothing, on_moved = nothing, describe = describe,
     progress = function() return NO_PROGRESS end,
-    slice_ms = is_scheduled and SLICE_MS or nil, pace = is_scheduled and new_pace(engine) or nil,
   }
+  if scheduler ~= Scheduler.blocking then host.slice_ms, host.pace = SLICE_MS, new_pace(engine) end
+  return host
 end

@@ -3,6 +3,13 @@ local coalescing = {}
 
 local GROWTH_MAX = 64 -- bytes; the outbox checks larger writes against its limit
 
+-- Whether it is a coalescing put through that table, whose offset the script has not seen.
+local function is_plain_write(version, tbl)
+  if not version or version.tbl ~= tbl then return false end
+  if not version.size or not version.text then return false end
+  return not (version.deadline or version.options or version.is_read)
+end
+
 --- Gives the key's buffered write a new value, which saves allocating another. Only a whole record
 --- can take that back, so `may_edit` ends with the record or at its first savepoint.
 ---@param outbox sediment.job.outbox
@@ -13,10 +20,7 @@ local GROWTH_MAX = 64 -- bytes; the outbox checks larger writes against its limi
 function coalescing.edit(outbox, of, key, text)
   local target = of.target
   local version = target.versions[key]
-  if not (text and version and version.size and version.text and version.state == of.real)
-    or version.deadline or version.options or version.is_read then
-    return false
-  end
+  if not text or not is_plain_write(version, of.real) then return false end
   outbox:check_caller()
   local growth, edits, n = #text - #version.text, outbox.edits, outbox.edit_count
   if growth > GROWTH_MAX or version.size + growth > target.safe_bytes then return false end

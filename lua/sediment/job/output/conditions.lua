@@ -3,6 +3,7 @@
 local SortedKeys = require "sediment.table.shared.sorted_keys"
 local access = require "sediment.table.rules.access"
 local deadlines = require "sediment.table.rules.deadlines"
+local ends = require "sediment.job.input.ends"
 local errors = require "sediment.base.errors"
 local expired = require "sediment.metadata.expired"
 local shown_key = require "sediment.table.values.shown_key"
@@ -11,14 +12,14 @@ local transient = require "sediment.base.transient"
 
 local conditions = {}
 
-local must = errors.must
 local ANY_TIME = -1
+local NONE = {}
 local CHANGED = "another writer has changed key %s of table %s since the job read it"
 local OVERWRITTEN = CHANGED .. "; the job's commit may have overwritten that change"
 
 --- A key or a range that was read. The live keys of a range have conditions of their own.
 ---@class sediment.job.condition
----@field state table
+---@field tbl table
 ---@field since integer[] the table's positions before the read
 ---@field key? string
 ---@field offset? integer with `partition` and `deadline`: the key's entry, if it was live
@@ -34,11 +35,13 @@ local OVERWRITTEN = CHANGED .. "; the job's commit may have overwritten that cha
 ---@field live? table<string, integer|false> the deadlines of the keys that it has read, if any
 --- key can expire; other keys' tombstones then change nothing that it has seen
 
----@param state table
+-- ---- noting reads ----
+
+---@param tbl table
 ---@return integer[]
-function conditions.positions(state)
+function conditions.positions(tbl)
   local since = {}
-  for p = 0, state.partitions - 1 do since[p + 1] = state:offset(p) or 0 end
+  for p = 0, tbl.partitions - 1 do since[p + 1] = tbl:offset(p) or 0 end
   return since
 end
 
@@ -47,47 +50,67 @@ end
 ---@param key? string
 ---@param is_live? boolean an iteration has already returned that key
 function conditions.note(of, key, is_live)
-  local state, target = of.real, of.target
-  local read = target.reads[state]
+  local tbl, target = of.real, of.target
+  local read = target.reads[tbl]
   if not read then
-    if not of.outbox.owns_tables or state.time or state:is_inside() then return end
+    if not of.outbox.owns_tables or tbl.time or tbl:is_inside() then return end
     of.view:own "" -- It catches up with the last commit.
-    read = { state = state, since = conditions.positions(state) }
-    target.reads[state], read.live = read, target.has_expiry and {} or nil
+    read = { tbl = tbl, since = conditions.positions(tbl) }
+    target.reads[tbl], read.live = read, target.has_expiry and {} or nil
   end
   local live = read.live
-  if not (live and key) or live[key] ~= nil or target.versions[key] then return end
-  local is_held, deadline = state.holds(state, key)
+  if not live or not key then return end
+  if live[key] ~= nil or target.versions[key] then return end
+  local is_held, deadline = tbl.holds(tbl, key)
   if is_held or is_live then live[key] = deadline or false end
 end
 
-local function scan(state, p, from, to, found)
-  from = math.max(from, must(state.topic:earliest(p)))
+-- ---- what others have appended ----
+
+local function start_of(read, p) return read.since[p + 1] or 0 end
+
+-- Of the partitions that the table has read.
+local function log_ends_of(tbl)
+  local log_ends = ends.of_topic(tbl.topic, tbl.partitions)
+  for p in pairs(log_ends) do
+    if not tbl:offset(p) then log_ends[p] = nil end
+  end
+  return log_ends
+end
+
+local function new_findings() return { records = {}, keys = SortedKeys.new() } end
+
+local function add_finding(found, key, record)
+  if not found.records[key] then
+    found.records[key] = {}
+    found.keys:add(key)
+  end
+  table.insert(found.records[key], record)
+end
+
+local function scan(tbl, p, from, to, found)
   if from >= to then return end
-  for offset, key, value, _, headers in state.topic:records { partition = p, from = from } do
-    if key and not found.records[key] then
-      found.records[key] = {}
-      found.keys:add(key)
-    end
+  from = math.max(from, errors.must(tbl.topic:earliest(p)))
+  if from >= to then return end
+  for offset, key, value, _, headers in tbl.topic:records { partition = p, from = from } do
     local record = { partition = p, offset = offset, is_tombstone = not value }
     record.is_expiry = expired.is_marked(value, headers)
-    if key then table.insert(found.records[key], record) end
+    if key then add_finding(found, key, record) end
   end
 end
 
 -- The records that others have appended since the first of the table's conditions was read.
-local function appended(list, state, cache)
-  if cache[state] then return cache[state] end
-  cache[state] = { records = {}, keys = SortedKeys.new() }
-  for p = 0, state.partitions - 1 do
-    local to = state:offset(p) and must(state.topic:latest(p)) or 0
+local function appended(list, tbl, cache)
+  if cache[tbl] then return cache[tbl] end
+  cache[tbl] = new_findings()
+  for p, to in pairs(log_ends_of(tbl)) do
     local from = to
     for _, read in ipairs(list) do
-      if read.state == state then from = math.min(from, read.since[p + 1] or 0) end
+      if read.tbl == tbl then from = math.min(from, start_of(read, p)) end
     end
-    scan(state, p, from, to, cache[state])
+    scan(tbl, p, from, to, cache[tbl])
   end
-  return cache[state]
+  return cache[tbl]
 end
 
 -- A tombstone is no change if it is an expiry, or if the job has seen no value with a deadline.
@@ -96,25 +119,39 @@ local function is_change(record, deadline)
   return deadline ~= nil and not record.is_expiry
 end
 
+local function is_after(record, read)
+  if record.offset < start_of(read, record.partition) then return false end
+  return record.partition ~= read.partition or record.offset > read.offset
+end
+
 local function is_written(read, records)
-  for _, record in ipairs(records or {}) do
-    local is_later = record.offset >= (read.since[record.partition + 1] or 0)
-      and not (record.partition == read.partition and record.offset <= read.offset)
-    if is_later and is_change(record, read.deadline) then return true end
+  for _, record in ipairs(records or NONE) do
+    if is_after(record, read) and is_change(record, read.deadline) then return true end
   end
   return false
 end
 
+-- ---- before the commit ----
+
+-- On a local store the commit writes nothing, so the job can repeat its work.
+local function fail_if_changed(text, key, tbl)
+  if not key then return end
+  local message = text:format(shown_key(key), tbl.name)
+  if tbl.log.has_conditional_append then transient.note(message) end
+  errors.fail("conflict", message)
+end
+
 local function changed_key(list, read, cache)
-  local state, key = read.state, read.key
-  local _, offset, _, p = state.find(state, key, false, read.offset and deadlines.IGNORED)
+  local tbl, key = read.tbl, read.key
+  local _, offset, _, p = tbl.find(tbl, key, false, read.offset and deadlines.IGNORED)
   if offset == read.offset and p == read.partition then return nil end
-  local is_swept = not offset and read.deadline and deadlines.has_passed(state, read.deadline)
-  return (not is_swept or is_written(read, appended(list, state, cache).records[key])) and key
+  local has_expired = not offset and read.deadline and deadlines.has_passed(tbl, read.deadline)
+  if not has_expired then return key end
+  if is_written(read, appended(list, tbl, cache).records[key]) then return key end
 end
 
 local function changed_in_range(list, read, cache)
-  local found = appended(list, read.state, cache)
+  local found = appended(list, read.tbl, cache)
   local key = found.keys:next(read.low, false, true)
   while key and (not read.high or SortedKeys.less(key, read.high)) do
     if is_written(read, found.records[key]) then return key end
@@ -122,107 +159,130 @@ local function changed_in_range(list, read, cache)
   end
 end
 
--- On a local store the commit writes nothing, so the job can repeat its work.
-local function conflict(text, key, state)
-  if not key then return end
-  local message = text:format(shown_key(key), state.name)
-  if state.log.has_conditional_append then transient.note(message) end
-  errors.fail("conflict", message)
+-- It only reads the log, because an update of the table would call on_change during the commit.
+local function note_skew(outbox, read, cache)
+  local list, tbl = outbox.conditions, read.tbl
+  local target = outbox.targets[tbl.name]
+  if target.has_skew or tbl.closed then return end
+  local key = read.key or changed_in_range(list, read, cache)
+  target.has_skew = key and is_written(read, appended(list, tbl, cache).records[key])
+end
+
+local function check_read(tx, list, read, cache)
+  if read.key then
+    local ended_at = not read.offset and ANY_TIME or read.deadline
+    transaction.call(tx, "depend_on_key", read.tbl, read.key, ended_at)
+    return fail_if_changed(CHANGED, changed_key(list, read, cache), read.tbl)
+  end
+  transaction.call(tx, "depend_on_range", { state = read.tbl, low = read.low, high = read.high })
+  fail_if_changed(CHANGED, changed_in_range(list, read, cache), read.tbl)
+end
+
+-- The deadline at which the key may get a tombstone without a conflict, or nil if it must get none.
+local function allowed_expiry(read, key)
+  if not read.live then return nil end
+  local deadline = read.live[key]
+  if deadline == nil then return ANY_TIME end -- The job has not seen a value.
+  return deadline or nil
 end
 
 local function is_overwritten(read, key, records)
-  local deadline = read.live and read.live[key]
-  local is_permanent = not read.live or deadline == false
+  if not allowed_expiry(read, key) then return true end
   for _, record in ipairs(records) do
-    if is_permanent or is_change(record, deadline) then return true end
+    if is_change(record, read.live[key]) then return true end
   end
   return false
 end
 
 local function overwritten_key(tx, read, versions)
-  local state = read.state
+  local tbl = read.tbl
   for key in pairs(versions) do
-    if access.covers(state, key) then
-      local deadline = read.live and read.live[key]
-      local ended_at = deadline or read.live and deadline == nil and ANY_TIME or nil
-      transaction.call(tx, "depend_on_key", state, key, ended_at)
+    if access.covers(tbl, key) then
+      transaction.call(tx, "depend_on_key", tbl, key, allowed_expiry(read, key))
     end
   end
-  for key, records in pairs(appended({ read }, state, {}).records) do
-    if versions[key] and access.covers(state, key) and is_overwritten(read, key, records) then
-      return key
-    end
+  for key, records in pairs(appended({ read }, tbl, {}).records) do
+    local is_own = versions[key] and access.covers(tbl, key)
+    if is_own and is_overwritten(read, key, records) then return key end
   end
 end
 
--- It only reads the log, because an update of the table would call on_change during the commit.
-local function note_skew(outbox, read, cache)
-  local list, state = outbox.conditions, read.state
-  local target = outbox.targets[state.name]
-  if target.has_skew or state.closed then return end
-  local key = read.key
-  if not key then key = changed_in_range(list, read, cache) end
-  target.has_skew = key and is_written(read, appended(list, state, cache).records[key])
+local function check_writes(tx, target)
+  for tbl, read in pairs(target.reads) do
+    if not tbl.closed then
+      fail_if_changed(CHANGED, overwritten_key(tx, read, target.versions), tbl)
+    end
+  end
 end
 
 --- Raises `conflict` unless all of them hold, and makes the transaction depend on that.
 ---@param tx sediment.transaction before it has written anything
 ---@param outbox sediment.job.outbox
 function conditions.verify(tx, outbox)
-  local list, cache, skew_cache = outbox.conditions, {}, {}
-  for _, read in ipairs(list) do
-    local key
+  local cache, skew_cache = {}, {}
+  for _, read in ipairs(outbox.conditions) do
     if read.only_warns then
       errors.catch(note_skew, outbox, read, skew_cache) -- Its topic may have been recreated.
-    elseif read.key then
-      local ended_at = not read.offset and ANY_TIME or read.deadline
-      transaction.call(tx, "depend_on_key", read.state, read.key, ended_at)
-      key = changed_key(list, read, cache)
     else
-      transaction.call(tx, "depend_on_range", read)
-      key = changed_in_range(list, read, cache)
-    end
-    conflict(CHANGED, key, read.state)
-  end
-  for _, target in pairs(outbox.is_local and outbox.targets or {}) do
-    for state, read in pairs(next(target.versions) and target.reads or {}) do
-      conflict(CHANGED, not state.closed and overwritten_key(tx, read, target.versions), state)
+      check_read(tx, outbox.conditions, read, cache)
     end
   end
+  if not outbox.is_local then return end
+  for _, target in pairs(outbox.targets) do
+    if next(target.versions) then check_writes(tx, target) end
+  end
+end
+
+-- ---- after the commit ----
+
+-- Returns how often the job has written each key of the topic, and the sum.
+local function own_writes(outbox, target)
+  local writes, counts, sum = outbox.writes, {}, 0
+  for i = 1, outbox.length, 4 do
+    if writes[i] == target then
+      counts[writes[i + 1]], sum = (counts[writes[i + 1]] or 0) + 1, sum + 1
+    end
+  end
+  return counts, sum
+end
+
+-- A write also deletes its key in other partitions, so each is counted on its own.
+local function exceeds(records, own_count)
+  local counts = {}
+  for _, record in ipairs(records) do
+    counts[record.partition] = (counts[record.partition] or 0) + 1
+    if counts[record.partition] > own_count then return true end
+  end
+  return false
 end
 
 -- A cluster's keys expire without a tombstone, so any record beyond the job's own is a change.
 local function surplus_key(outbox, target, read)
-  local state, writes, own, ends = read.state, outbox.writes, {}, {}
-  local surplus, found = 0, { records = {}, keys = SortedKeys.new() }
-  for i = 1, outbox.length, 4 do
-    if writes[i] == target then
-      own[writes[i + 1]], surplus = (own[writes[i + 1]] or 0) + 1, surplus - 1
-    end
+  local tbl, found, total = read.tbl, new_findings(), 0
+  local own, own_total = own_writes(outbox, target)
+  local log_ends = log_ends_of(tbl)
+  for p, to in pairs(log_ends) do
+    total = total + math.max(0, to - start_of(read, p) - 1) -- The commit's marker takes one offset.
   end
-  for p = 0, state.partitions - 1 do
-    ends[p] = state:offset(p) and must(state.topic:latest(p)) or 0
-    -- The commit's marker takes one offset.
-    surplus = surplus + math.max(0, ends[p] - (read.since[p + 1] or 0) - 1)
-  end
-  if surplus == 0 then return nil end
-  for p, to in pairs(ends) do scan(state, p, read.since[p + 1] or 0, to, found) end
+  if total == own_total then return nil end
+  for p, to in pairs(log_ends) do scan(tbl, p, start_of(read, p), to, found) end
   for key, records in pairs(found.records) do
-    local counts = {} -- A write also deletes its key in other partitions.
-    for _, record in ipairs(own[key] and access.covers(state, key) and records or {}) do
-      counts[record.partition] = (counts[record.partition] or 0) + 1
-      if counts[record.partition] > own[key] then return key end
-    end
+    if own[key] and access.covers(tbl, key) and exceeds(records, own[key]) then return key end
+  end
+end
+
+local function check_committed_writes(outbox, target)
+  for tbl, read in pairs(target.reads) do
+    if not tbl.closed then fail_if_changed(OVERWRITTEN, surplus_key(outbox, target, read), tbl) end
   end
 end
 
 --- A cluster has no conditional commit, so this raises `conflict` afterwards.
 ---@param outbox sediment.job.outbox committed, and not yet cleared
 function conditions.verify_committed(outbox)
-  for _, target in pairs(outbox.is_local and {} or outbox.targets) do
-    for state, read in pairs(next(target.versions) and target.reads or {}) do
-      conflict(OVERWRITTEN, not state.closed and surplus_key(outbox, target, read), state)
-    end
+  if outbox.is_local then return end
+  for _, target in pairs(outbox.targets) do
+    if next(target.versions) then check_committed_writes(outbox, target) end
   end
 end
 

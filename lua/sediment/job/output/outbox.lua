@@ -31,11 +31,11 @@ local ENTANGLED = "on_change has used a key of table %s after a write that was t
   .. "update its table before the record writes"
 
 ---@class sediment.job.version: sediment.table.own
----@field state? table the table that it was written through
+---@field tbl? table the table that it was written through
 ---@field options? table
 ---@field written_at? integer if the previous version has a deadline
 ---@field previous? sediment.job.version
----@field last? table<integer, sediment.job.version> see winner.lua
+---@field last? table<integer, sediment.job.version> see table/winning_version.lua
 ---@field is_read? boolean `entry` or `record` has returned its offset
 ---@field count? number the sum, if `incr` has written it
 ---@field size? integer what it counts for, if its table coalesces
@@ -78,20 +78,23 @@ local ENTANGLED = "on_change has used a key of table %s after a write that was t
 ---@field reported table<string, true>
 ---@field followers table[] the script's tables that work in the background
 ---@field pace? fun() lets other coroutines run during long work
----@field on_table? fun(state: table) is called with each table that the script opens
+---@field on_table? fun(tbl: table) is called with each table that the script opens
 ---@field on_overflow fun() is called before a write fails to fit
 ---@field on_full? fun() makes room instead of failing
 local Outbox = { FULL = 4 * MIB }
 Outbox.__index = Outbox
 
+local function clock_of(store, is_local)
+  if is_local then return function() return core.now(store) end end
+  return require("sediment.kafka.core").life(store).clock or core.wall_ms
+end
+
 ---@param store sediment.store
 ---@return sediment.job.outbox
 function Outbox.new(store)
   local is_local = check.is_local_store(store)
-  local clock = not is_local and require("sediment.kafka.core").life(store).clock or core.wall_ms
-  local function local_clock() return core.now(store) end
   return setmetatable({
-    store = store, is_local = is_local, now = is_local and local_clock or clock, targets = {},
+    store = store, is_local = is_local, now = clock_of(store, is_local), targets = {},
     writes = {}, length = 0, bytes = 0, conditions = {}, callback_writes = {}, undone = 0,
     callbacks = {}, failures = {}, is_muted = false, is_sending = false, borrowed = Borrowed.new(),
     edits = {}, edit_count = 0, may_edit = false, unchecked = false, reported = {},
@@ -121,16 +124,20 @@ end
 
 --- Raises unless the caller may write now.
 function Outbox:check_caller()
-  local is_outside = self.is_paused or self.thread and self.thread ~= coroutine.running()
-  if is_outside and self.thread then self.has_rejected = true end
-  if is_outside then usage.raise(OUTSIDE) end
+  local is_other_thread = self.thread and self.thread ~= coroutine.running()
+  if self.is_paused or is_other_thread then
+    if self.thread then self.has_rejected = true end
+    usage.raise(OUTSIDE)
+  end
   if self.is_sending then usage.raise(DURING_COMMIT) end
 end
 
 local function push(self, target, key, value, extra, size)
   self:check_caller()
-  if self.on_full and self.pace and self.length % PACE_ITEMS == 0 then self.pace() end
-  if self.bytes + size > LIMIT and self.on_full then self.on_full() end
+  if self.on_full then
+    if self.pace and self.length % PACE_ITEMS == 0 then self.pace() end
+    if self.bytes + size > LIMIT then self.on_full() end
+  end
   if self.bytes + size > LIMIT then
     self.on_overflow()
     error("exactly_once: the output of this call does not fit into one transaction of 16 MiB", 0)
@@ -171,7 +178,7 @@ function Outbox:version(method, target, key, value, options, deadline)
   end
   local size, message, code = target:check(method, key, value, options)
   if not size then return nil, message, code end
-  local version = { text = text_of(value), state = nil, previous = nil, size = nil }
+  local version = { text = text_of(value), tbl = nil, previous = nil, size = nil }
   if options and next(options) then
     version.deadline = deadlines.of(options, self.now())
     version.options = deep_copy(options.ttl and deadlines.fix(options, version.deadline) or options)
@@ -206,10 +213,12 @@ function Outbox:write(target, key, version, size, coalesces)
   if version.previous then self.has_replaced = true end
 end
 
+-- Returns the timestamp if that is the only option and is certainly valid, and otherwise false.
 local function plain_timestamp(target, options)
   local name, timestamp = next(options)
-  return name == "timestamp" and next(options, name) == nil and check.whole(timestamp)
-    and timestamp >= 0 and timestamp < 2 ^ 53 and target:accepts_time(timestamp) and timestamp
+  if name ~= "timestamp" or next(options, name) ~= nil then return false end
+  if not check.whole(timestamp) or timestamp < 0 or timestamp >= 2 ^ 53 then return false end
+  return target:accepts_time(timestamp) and timestamp
 end
 
 ---@param method string
@@ -226,7 +235,8 @@ function Outbox:append(method, target, key, value, options)
     self:write(target, text_of(key), version, size)
     return true
   end
-  local size = type(key) == "string" and type(value) == "string" and #key + #value or nil
+  local size
+  if type(key) == "string" and type(value) == "string" then size = #key + #value end
   if not size or size > target.safe_bytes then
     local message, code
     size, message, code = target:check(method, key, value)
@@ -242,8 +252,9 @@ end
 --- From now on, the target's writes can be found by key, as its tables need.
 ---@param target sediment.job.target
 function Outbox:index(target)
+  if target.has_table then return end
   local writes = self.writes
-  for i = 1, target.has_table and 0 or self.length, 4 do
+  for i = 1, self.length, 4 do
     if writes[i] == target and writes[i + 1] then
       local key, version = text_of(writes[i + 1]), writes[i + 3]
       if type(version) ~= "table" then
@@ -353,7 +364,7 @@ function Outbox:roll_back()
   self:close()
   self.failures, self.failure, self.unchecked, self.on_full = {}, nil, false, nil
   self.lost_write, self.since = nil, transient.checkpoint()
-  for state, name in pairs(self.tables) do self.superseded[state] = name end
+  for tbl, name in pairs(self.tables) do self.superseded[tbl] = name end
   self.tables = setmetatable({}, WEAK_KEYS)
 end
 
@@ -361,10 +372,10 @@ end
 --- collect descriptors. The script may still use the old tables that it does not open again.
 ---@param name string
 function Outbox:close_superseded(name)
-  for state, its_name in pairs(self.superseded) do
+  for tbl, its_name in pairs(self.superseded) do
     if its_name == name then
-      self.superseded[state] = nil
-      state:close()
+      self.superseded[tbl] = nil
+      tbl:close()
     end
   end
 end
@@ -373,9 +384,18 @@ end
 -- the time of its call, if that of the commit may be too late.
 local function options_of(target, version, now)
   local options, at = version.options or deadlines.fix(nil, version.deadline), version.written_at
-  local is_at_risk = at and version.previous.deadline <= now + COMMIT_MS
-    and not (options and options.timestamp) and target:accepts_time(at - COMMIT_MS)
-  return is_at_risk and check.copy_with(options or {}, "timestamp", at) or options
+  if not at or version.previous.deadline > now + COMMIT_MS then return options end
+  if options and options.timestamp then return options end
+  if not target:accepts_time(at - COMMIT_MS) then return options end
+  return check.copy_with(options or {}, "timestamp", at)
+end
+
+-- A broker applies max.message.bytes to each batch.
+local function limit_batches(self, tx)
+  for _, target in pairs(self.targets) do
+    local is_small = target.has_output and target.max_bytes < BATCH_BYTES
+    if is_small then transaction.call(tx, "limit_batches", math.max(1, target.max_bytes)) end
+  end
 end
 
 --- Reset `is_sending` once the transaction has ended, and call `clear` if it has committed.
@@ -385,11 +405,7 @@ function Outbox:send(tx)
   self.is_sending = true
   if self.entangled then errors.fail("conflict", ENTANGLED:format(self.entangled)) end
   conditions.verify(tx, self)
-  for _, target in pairs(self.is_local and {} or self.targets) do
-    -- A broker applies max.message.bytes to each batch.
-    local is_small = target.has_output and target.max_bytes < BATCH_BYTES
-    if is_small then transaction.call(tx, "limit_batches", math.max(1, target.max_bytes)) end
-  end
+  if not self.is_local then limit_batches(self, tx) end
   for i = 1, self.length, 4 do
     local target, extra = writes[i], writes[i + 3]
     local topic, key, value = target.topic, writes[i + 1] or nil, writes[i + 2] or nil
@@ -400,10 +416,10 @@ function Outbox:send(tx)
     elseif type(extra) == "number" then
       stamped.timestamp = extra
       tx:append(topic, key, value, stamped)
-    elseif extra.state then
-      target.writer = extra.state
+    elseif extra.tbl then
+      target.writer = extra.tbl
       local options = options_of(target, extra, now)
-      transaction.write(tx, extra.state, key --[[@as string]], extra.text, options)
+      transaction.write(tx, extra.tbl, key --[[@as string]], extra.text, options)
     else
       tx:append(topic, key, value, options_of(target, extra, now))
     end

@@ -5,7 +5,6 @@ local internal_topics = require "sediment.job.internal_topics"
 local keyed = require "sediment.table.values.keyed"
 local unchecked_errors = require "sediment.job.output.unchecked_errors"
 local partitioner = require "sediment.topic.partitioner"
-local proxy = require "sediment.job.proxy"
 local callback_writes = require "sediment.job.output.callback_writes"
 local tables = require "sediment.job.output.table"
 local tasks = require "sediment.scheduler.tasks"
@@ -20,6 +19,19 @@ local FIELDS = {
 }
 
 local ASYNC = {} -- The caller reports a failure itself.
+
+-- The class of objects that stand in for their field `real`, which gets the other methods.
+local function proxy(name, methods)
+  local class = { __name = name }
+  function class.__tostring(self) return tostring(self.real) end
+  function class.__index(self, field)
+    local found = methods[field] or self.real[field]
+    if found == methods[field] or type(found) ~= "function" then return found end
+    return function(object, ...) return found(object == self and self.real or object, ...) end
+  end
+  function class.__close(self) return self:close() end
+  return class
+end
 
 local Topic, Store = {}, { transaction = transaction }
 local TopicClass, StoreClass = proxy("sediment.topic", Topic), proxy("sediment.store", Store)
@@ -47,8 +59,8 @@ end
 local function partition_of(self, records)
   local count, message, code = self.target:partitions()
   if not count then return nil, message, code end
-  local is_local = getmetatable(self.real).__name == "sediment.topic"
-  local name = (is_local and core or require "sediment.kafka.core").partitioner(self.real)
+  local backend = self.outbox.is_local and core or require "sediment.kafka.core"
+  local name = backend.partitioner(self.real)
   local found
   for _, record in ipairs(records) do
     local key = record.key and core.key(record.key) or record.key
@@ -62,23 +74,42 @@ local function partition_of(self, records)
   return found or self.batches % count
 end
 
+-- Returns an unknown field of a batch's record, or its type if it is no table.
+local function unexpected_in(record)
+  if type(record) ~= "table" then return type(record) end
+  for name in pairs(record) do
+    if not FIELDS[name] then return tostring(name) end
+  end
+end
+
+-- The batch's ttl and delay are the defaults of its records.
+local function options_of(record, defaults, p)
+  local options = {
+    partition = p, timestamp = record.timestamp, headers = record.headers, ttl = record.ttl,
+    delay = record.delay,
+  }
+  if record.ttl == nil and record.value ~= nil then options.ttl = defaults.ttl end
+  if record.delay == nil then options.delay = defaults.delay end
+  return options
+end
+
 function Topic:append_batch(records, options)
   if type(records) ~= "table" or records[1] == nil then
     error("bad argument #1 to 'append_batch' (a list of records expected)", 2)
   end
   for i, record in ipairs(records) do
-    for name in pairs(type(record) == "table" and record or { [type(record)] = true }) do
-      if not FIELDS[name] then
-        error(("bad argument #1 to 'append_batch' (record %d: unexpected '%s')"):format(i, name), 2)
-      end
+    local name = unexpected_in(record)
+    if name then
+      error(("bad argument #1 to 'append_batch' (record %d: unexpected '%s')"):format(i, name), 2)
     end
   end
-  for name in pairs(options or {}) do
+  options = options or {}
+  for name in pairs(options) do
     if not BATCH[name] then
       check.refuse("append_batch", 2, check.unknown_option(name, BATCH), 1)
     end
   end
-  local p, message, code = options and options.partition, nil, nil
+  local p, message, code = options.partition, nil, nil
   if not p then p, message, code = partition_of(self, records) end
   local function fail(why, what)
     return unchecked_errors.note(self.outbox, "append_batch", self.target.name, why, what)
@@ -86,10 +117,7 @@ function Topic:append_batch(records, options)
   if not p then return fail(message, code) end
   return all_or_nothing(self.outbox, function()
     for _, r in ipairs(records) do
-      local given = { partition = p, timestamp = r.timestamp, headers = r.headers, ttl = r.ttl }
-      if r.ttl == nil and r.value ~= nil then given.ttl = options and options.ttl end
-      given.delay = r.delay
-      if r.delay == nil then given.delay = options and options.delay end
+      local given = options_of(r, options, p)
       local done, why, what = self.outbox:append("append_batch", self.target, r.key, r.value, given)
       if not done then return fail(why, what) end
     end
@@ -155,11 +183,11 @@ function Store:topic(name, ...)
 end
 
 local function open_table(self, open, name, options)
-  local on_change, state = type(options) == "table" and options.on_change, nil
+  local on_change, tbl = type(options) == "table" and options.on_change, nil
   if type(on_change) == "function" then
     self.outbox.has_callbacks, self.outbox.may_edit = true, false
     options = check.copy_with(options, "on_change", function(...)
-      if not state then return on_change(...) end -- Each opening reports these again.
+      if not tbl then return on_change(...) end -- Each opening reports these again.
       return callback_writes.call(self.outbox, on_change, ...)
     end)
   end
@@ -169,10 +197,10 @@ local function open_table(self, open, name, options)
   local plain, keys = keyed.unwrap(real)
   self.outbox.tables[plain] = name
   if self.outbox.on_table then self.outbox.on_table(plain) end
-  state = tables.new(plain, self.outbox, options and options.coalesce)
+  tbl = tables.new(plain, self.outbox, options and options.coalesce)
   if options and options.follow then table.insert(self.outbox.followers, plain) end
-  if on_change then state.target.is_read = true end
-  return keyed.wrap(state, keys)
+  if on_change then tbl.target.is_read = true end
+  return keyed.wrap(tbl, keys)
 end
 
 function Store:table(name, options) return open_table(self, self.real.table, name, options) end
@@ -183,7 +211,8 @@ function Store:window(name, options) return self.windows:open(self, name, option
 function Store:consumer(options)
   local consumer, message, code = self.real:consumer(options)
   if not consumer then return nil, message, code end
-  for _, name in ipairs(type(options.topics) == "table" and options.topics or { options.topics }) do
+  local names = type(options.topics) == "table" and options.topics or { options.topics }
+  for _, name in ipairs(names) do
     local topic = self:topic(name)
     if topic then topic.target.is_read = true end
   end

@@ -4,7 +4,7 @@ local check = require "sediment.base.check"
 local record_size = require "sediment.topic.record_size"
 local usage = require "sediment.base.usage"
 
-local BATCH_FRAMING, DEADLINE_BYTES = 100, 40
+local BATCH_FRAMING, DEADLINE_BYTES, NUMBER_BYTES = 100, 40, 24
 
 ---@class sediment.job.target
 ---@field store sediment.store
@@ -57,16 +57,16 @@ function Target:configure()
   self.max_bytes = math.min(number "max.message.bytes", number "segment.bytes") - BATCH_FRAMING
   self.safe_bytes, self.count = self.max_bytes * 0.75 - BATCH_FRAMING, nil
   self.is_compacted = tostring(config["cleanup.policy"]):find "compact" ~= nil
-  self.has_expiry = self.has_expiry or self.is_local and config["key.expiry"] == true
+  if self.is_local and config["key.expiry"] == true then self.has_expiry = true end
+  self.max_age, self.max_lead, self.retention = math.huge, math.huge, math.huge
+  if config["message.timestamp.type"] == "LogAppendTime" then return end
   local function limit(side)
-    if config["message.timestamp.type"] == "LogAppendTime" then return math.huge end
     return math.min(number("message.timestamp." .. side .. ".max.ms"),
       number "message.timestamp.difference.max.ms") -- Before Kafka 4.
   end
   self.max_age, self.max_lead = limit "before", limit "after"
   local expires = tostring(config["cleanup.policy"]):find "delete" and number "retention.ms" >= 0
-    and config["message.timestamp.type"] ~= "LogAppendTime"
-  self.retention = expires and number "retention.ms" or math.huge
+  if expires then self.retention = number "retention.ms" end
 end
 
 --- After a commit, or when its writes are discarded.
@@ -97,7 +97,8 @@ end
 ---@return boolean
 function Target:accepts_time(timestamp)
   local lead = timestamp - self.now()
-  return timestamp == -1 or lead <= self.max_lead and -lead <= self.max_age
+  if timestamp == -1 then return true end
+  return lead <= self.max_lead and -lead <= self.max_age
 end
 
 --- Call it with the timestamp that a write was given.
@@ -107,13 +108,28 @@ function Target:note_time(timestamp)
   self.has_expired = self.has_expired or self.now() - timestamp > self.retention
 end
 
+-- Of a key, a value or a header's value.
 local function size_of(item)
-  if type(item) ~= "table" then return type(item) == "string" and #item or item and 24 or 0 end
+  if type(item) == "string" then return #item end
+  return item and NUMBER_BYTES or 0
+end
+
+-- Headers are a list of pairs, or a map from each name to a value or to a list of values.
+local function headers_size(item)
+  if type(item) ~= "table" then return size_of(item) end
   local size = 0
-  for key, value in pairs(item) do
-    local name = type(key) == "string" and #key * (type(value) == "table" and #value or 1) or 0
-    size = size + 5 + name + size_of(value)
+  for name, value in pairs(item) do
+    local repeats = type(value) == "table" and #value or 1
+    if type(name) == "string" then size = size + #name * repeats end
+    size = size + 5 + headers_size(value)
   end
+  return size
+end
+
+local function options_size(options)
+  local size = headers_size(options.headers)
+  if options.ttl then size = size + DEADLINE_BYTES end
+  if options.delay then size = size + DEADLINE_BYTES end -- Its header is no larger.
   return size
 end
 
@@ -142,7 +158,9 @@ local function rejection(self, key, size, options)
     local text = "timestamp %.0f is outside message.timestamp.%s.max.ms of topic '%s'"
     return text:format(timestamp, timestamp > self.now() and "after" or "before", self.name),
       "invalid_timestamp"
-  elseif p and p >= (self.count or self:partitions() or math.huge) then
+  end
+  local count = p and (self.count or self:partitions())
+  if count and p >= count then
     return ("topic '%s' has no partition %.0f"):format(self.name, p), "unknown_partition"
   end
 end
@@ -152,10 +170,11 @@ end
 ---@param value any
 ---@return integer?
 function Target:plain_size(key, value)
-  local is_plain = (type(key) == "string" or key == nil and not self.is_compacted)
-    and (type(value) == "string" or value == nil or check.whole(value))
-  local size = is_plain and size_of(key) + size_of(value)
-  return size and size <= self.safe_bytes and size or nil
+  local is_plain_key = type(key) == "string" or key == nil and not self.is_compacted
+  local is_plain_value = type(value) == "string" or value == nil or check.whole(value)
+  if not (is_plain_key and is_plain_value) then return nil end
+  local size = size_of(key) + size_of(value)
+  if size <= self.safe_bytes then return size end
 end
 
 --- Raises a usage error, or returns the record's size or nil, message, code.
@@ -170,12 +189,12 @@ function Target:check(method, key, value, options)
   local done, message, code = try(self, method, key, value, options)
   if not done then return nil, message, code end
   size = size_of(key) + size_of(value)
-  if options then size = size + size_of(options.headers) + (options.ttl and DEADLINE_BYTES or 0) end
-  if options and options.delay then size = size + DEADLINE_BYTES end -- Its header is no larger.
+  if options then size = size + options_size(options) end
   if self.is_local or not rejection(self, key, size, options) then return size end
   self:configure()
   message, code = rejection(self, key, size, options)
-  return not message and size or nil, message, code
+  if message then return nil, message, code end
+  return size
 end
 
 return Target

@@ -13,8 +13,10 @@ local Attempt = { signature = access.JOB_TRANSACTION }
 Attempt.__index = Attempt
 
 function Attempt:enlist(method, given)
-  if not given.real and method == "get" then return given end -- The script has opened its store.
-  if not given.real then usage.reject(method, 1, "a table of the job's store expected") end
+  if not given.real then
+    if method == "get" then return given end -- The script has opened its store itself.
+    usage.reject(method, 1, "a table of the job's store expected")
+  end
   if given.real.closed then usage.raise "use after close: the table is closed" end
   self.tables[given.real] = self.tables[given.real]
     or { of_job = given, keys = {}, ranges = {} }
@@ -22,27 +24,27 @@ function Attempt:enlist(method, given)
 end
 
 -- As outside a job, a transaction sees all that was committed before it.
-local function start_reading(use, state)
+local function start_reading(use, tbl)
   use.of_job.target.is_read = true
-  local is_checked = state.log.has_conditional_append and not state.time
-  if state.is_current and not is_checked then return freshness.update(state) end
+  local is_checked = tbl.log.has_conditional_append and not tbl.time
+  if tbl.is_current and not is_checked then return freshness.update(tbl) end
   if use.since or not is_checked then return true end
-  if not state:is_inside() then
-    local count, message, code = state.read_on(state)
+  if not tbl:is_inside() then
+    local count, message, code = tbl.read_on(tbl)
     if not count then return nil, message, code end
     use.of_job.unreported = use.of_job.unreported + count
   end
-  use.since = conditions.positions(state)
+  use.since = conditions.positions(tbl)
   return true
 end
 
-local function read(self, use, state, key, is_in_range)
+local function read(self, use, tbl, key, is_in_range)
   local view = use.of_job.view
   if not use.since then conditions.note(use.of_job) end
   local value, offset, _, p, deadline = view:find(key, self)
-  if use.since and not view:own(key) and access.covers(state, key) then
+  if use.since and not view:own(key) and access.covers(tbl, key) then
     use.keys[key] = use.keys[key] or {
-      state = state, since = use.since, key = key, offset = offset, partition = p,
+      tbl = tbl, since = use.since, key = key, offset = offset, partition = p,
       deadline = deadline,
     }
     if is_in_range then use.keys[key].is_in_range = true end
@@ -50,32 +52,32 @@ local function read(self, use, state, key, is_in_range)
   return value
 end
 
-function Attempt:get(state, key)
-  local use = self.tables[state]
-  if not use then return true, (access.private_value(state, key)) end
-  local done, message, code = start_reading(use, state)
+function Attempt:get(tbl, key)
+  local use = self.tables[tbl]
+  if not use then return true, (access.private_value(tbl, key)) end
+  local done, message, code = start_reading(use, tbl)
   if not done then return nil, message, code end
-  return true, read(self, use, state, key)
+  return true, read(self, use, tbl, key)
 end
 
-function Attempt:range(state, options)
-  local use = self.tables[state]
-  local done, message, code = start_reading(use, state)
+function Attempt:range(tbl, options)
+  local use = self.tables[tbl]
+  local done, message, code = start_reading(use, tbl)
   if not done then return nil, message, code end
   if not use.since then conditions.note(use.of_job) end
   return true, use.of_job.view:range(options, {
-    get = function(key) return read(self, use, state, key, true) end,
-    advance = ranges.track(use.ranges, state, options),
+    get = function(key) return read(self, use, tbl, key, true) end,
+    advance = ranges.track(use.ranges, tbl, options),
   })
 end
 
-function Attempt:write(state, key, text, options)
+function Attempt:write(tbl, key, text, options)
   local method = text == nil and "delete" or "put"
-  return tables.write(self.tables[state].of_job, method, key, text, options)
+  return tables.write(self.tables[tbl].of_job, method, key, text, options)
 end
 
-function Attempt:modify(state, key, change)
-  return tables.modify(self.tables[state].of_job, state, key, change, self)
+function Attempt:modify(tbl, key, change)
+  return tables.modify(self.tables[tbl].of_job, tbl, key, change, self)
 end
 
 function Attempt:append(topic, ...)
@@ -101,23 +103,25 @@ local function depend(self, use)
   local outbox, target = self.outbox, use.of_job.target
   local is_written = outbox:has_written(target, self.length)
   local function add(condition, is_overwritten)
-    condition.only_warns = not (outbox.owns_tables or is_written and is_overwritten)
+    local can_stop = outbox.owns_tables or is_written and is_overwritten
+    condition.only_warns = not can_stop
     if not (condition.only_warns and target.has_skew) then outbox:depend(condition) end
   end
   for key, condition in pairs(use.keys) do
     add(condition, condition.is_in_range or target.versions[key])
   end
   for _, range in ipairs(ranges.merged(use.ranges)) do
-    add({ state = range.state, since = use.since, low = range.low, high = range.high }, true)
+    add({ tbl = range.state, since = use.since, low = range.low, high = range.high }, true)
   end
-  target.is_written = target.is_written or is_written or outbox.owns_tables
+  if is_written or outbox.owns_tables then target.is_written = true end
 end
 
 function Attempt:commit()
-  for _, use in pairs(self.outbox.length > self.length and self.tables or {}) do
+  self.is_committed = true
+  if self.outbox.length <= self.length then return true end -- Nothing depends on its reads.
+  for _, use in pairs(self.tables) do
     if use.since then depend(self, use) end
   end
-  self.is_committed = true
   return true
 end
 

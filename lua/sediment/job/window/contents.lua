@@ -11,7 +11,7 @@ local errors = require "sediment.base.errors"
 local format = require "sediment.format"
 local last_header = require "sediment.metadata.last_header"
 local lookahead = require "sediment.table.memory.lookahead"
-local snapshots = require "sediment.job.window.record_edits"
+local record_edits = require "sediment.job.window.record_edits"
 local tables = require "sediment.job.output.table"
 local usage = require "sediment.base.usage"
 
@@ -57,7 +57,8 @@ end
 ---@param name string the format of the values
 ---@return sediment.window.contents?, string?, string?
 function Contents.new(of_job, name)
-  local named = name ~= "json" and name ~= "string" and format.new("value", name) or nil
+  local named
+  if name ~= "json" and name ~= "string" then named = format.new("value", name) end
   local options = { format = name, is_fresh = true, keeps_floats = true }
   local chosen, message, code = codec.new(of_job.name, options, named)
   if not chosen then return nil, message, code end
@@ -135,9 +136,9 @@ function Contents:fold(finish, key, fold, record)
   key = self.last_prefix .. key
   conditions.note(self.table, key)
   local text = self.table.view:get(key)
-  local list, length = snapshots.take(record)
+  local list, length = record_edits.snapshot(record)
   store(self, key, fold(text and self.decode(text, key, -1, -1), record))
-  if not snapshots.holds(list, length) then self.table.outbox:fail(EDITED) end
+  if not record_edits.is_unchanged(list, length) then self.table.outbox:fail(EDITED) end
 end
 
 local function end_of(stored) return tonumber(stored:sub(2, DIGITS + 1)) end

@@ -25,7 +25,7 @@ local TOMBSTONE = "warning: the windows of '%s' skip records without a value, su
 ---@field package on_late? function
 ---@field package undone integer|false the outbox's count when the watermark was last read
 ---@field package is_active boolean a record was added since the set last looked
----@field package suspects integer how many times in a row outliers.lua has found in payloads
+---@field package outlier_streak integer how many outliers in a row the payloads have had
 ---@field package closing string[] from index `at` on, complete windows that it has read
 ---@field package at? integer
 ---@field package is_due boolean it may have complete windows
@@ -68,7 +68,9 @@ local function date(ms) return os.date("!%Y-%m-%dT%H:%M:%SZ", math.floor(ms / 10
 -- returns to the last window by `finish` that was emitted.
 local function rewind(self, finish)
   local now = self.set.outbox.now()
-  if self.watermark <= now or self.is_due or self.closing[self.at or 1] then return end
+  if self.watermark <= now then return end
+  local is_closing = self.is_due or self.closing[self.at or 1]
+  if is_closing then return end
   if self.emitted.known_from > now then
     self.set.outbox:fail(transient.note(UNKNOWN:format(self.name, date(self.emitted.known_from))))
   end
@@ -94,6 +96,8 @@ local function check_arguments(self, record, fold)
   self.set.outbox:check_caller()
 end
 
+local function is_from_log(record) return record.offset and record.partition and record.topic end
+
 -- Maintenance appends a tombstone for each key that expires, which would count as a second event.
 local function skip_tombstone(self, record)
   if self.has_skipped then return true end
@@ -112,9 +116,7 @@ function Window:add(key, record, fold)
   key = to_key(key, "add")
   windows.refresh(self)
   if self.set.headers and input.is_renewal(self.set) then return true end
-  if record.value == nil and record.offset and record.partition and record.topic then
-    return skip_tombstone(self, record)
-  end
+  if record.value == nil and is_from_log(record) then return skip_tombstone(self, record) end
   local timestamp, step = record.timestamp, self.step
   if timestamp < 0 or timestamp ~= timestamp then
     return late(self, key, record, "undated", UNDATED:format(self.name))
@@ -127,7 +129,7 @@ function Window:add(key, record, fold)
   -- A producer whose clock is ahead must not use up the grace of the others.
   local next_at = self.watermark + step + self.grace
   if time < next_at then
-    self.suspects = 0
+    self.outlier_streak = 0
   elseif not self.set.outliers:is_current(self, timestamp, next_at) then
     windows.advance(self, math.floor(time) - self.grace)
   end

@@ -5,8 +5,8 @@ local errors = require "sediment.base.errors"
 
 local must = errors.must
 
-local WITNESSES = 50 -- Fewer old records are taken for late ones, unless the log ends.
-local ALLIES = 10 -- of those may be ahead too, as if one of several clocks is wrong
+local SAMPLE = 50 -- Fewer old records are taken for late ones, unless the log ends.
+local MOST_AHEAD = 10 -- of those may be ahead too, as if one of several clocks is wrong
 local FAR = 10 -- gaps; without an earlier time, a few nearer records are taken for late ones
 local AHEAD = "warning: a time that was added to the windows of '%s' is far ahead of its " ..
   "record's timestamp, so it closes no window"
@@ -31,12 +31,12 @@ local function id_of(record)
 end
 
 -- In a sparse log each record is far ahead, so most must be cleared without a read.
-local function has_allies(record, limit, following)
-  for i = 1, ALLIES + 1 do
+local function are_next_ahead(record, limit, following)
+  for i = 1, MOST_AHEAD + 1 do
     local other = following(i)
-    local is_ally = other and other.timestamp >= limit
+    local is_ahead_too = other and other.timestamp >= limit
       and other.partition == record.partition and other.topic == record.topic
-    if not is_ally then return false end
+    if not is_ahead_too then return false end
   end
   return true
 end
@@ -44,12 +44,11 @@ end
 -- Returns the timestamps of the next records by offset, and where they end.
 local function times_after(self, record)
   local read, p, from = self.read, record.partition, record.offset + 1
-  if read and (read.topic ~= record.topic or read.partition ~= p or read.from > from) then
-    read = nil
-  end
-  if read and from + 3 * WITNESSES <= read.to then return read.times, read.to end
+  local is_same_partition = read and read.topic == record.topic and read.partition == p
+  if not is_same_partition or read.from > from then read = nil end
+  if read and from + 3 * SAMPLE <= read.to then return read.times, read.to end
   local topic = self.run.source.topics[record.topic]
-  local to, times = math.min(must(topic:latest(p)), from + 4 * WITNESSES), {} -- Offsets have gaps.
+  local to, times = math.min(must(topic:latest(p)), from + 4 * SAMPLE), {} -- Offsets have gaps.
   if read and to == read.to then return read.times, to end
   if to <= from or must(topic:earliest(p)) > record.offset then return times, from end
   for offset, _, _, timestamp in topic:records { partition = p, from = from, to = to } do
@@ -65,20 +64,23 @@ end
 ---@return boolean
 function Outliers:check(record, previous, following)
   local limit = record.timestamp - self.gap
-  if previous >= limit or has_allies(record, limit, following) then return false end
-  -- A few records are witnesses only if they are nearer to the earlier ones than to this.
+  if previous >= limit or are_next_ahead(record, limit, following) then return false end
+  -- A few records count only if they are nearer to the earlier ones than to this.
   local middle = previous > self.gap and math.min(limit, (previous + record.timestamp) / 2)
     or record.timestamp - FAR * self.gap
   local times, to = times_after(self, record)
-  local count, allies, old, ends_old = 0, 0, 0, false
+  local count, ahead, old, ends_old = 0, 0, 0, false
   for offset = record.offset + 1, to - 1 do
-    local time = count < WITNESSES and times[offset]
+    local time = count < SAMPLE and times[offset]
     if time then
       count, ends_old = count + 1, time < middle
-      allies, old = allies + (time >= limit and 1 or 0), old + (ends_old and 1 or 0)
+      if time >= limit then ahead = ahead + 1 end
+      if ends_old then old = old + 1 end
     end
   end
-  return allies <= ALLIES and (count == WITNESSES or old > allies or ends_old) and self:add(record)
+  if ahead > MOST_AHEAD then return false end
+  local is_contradicted = count == SAMPLE or old > ahead or ends_old
+  return is_contradicted and self:add(record)
 end
 
 ---@param record table
@@ -90,8 +92,8 @@ end
 
 -- A long series means that the records' timestamps are what is wrong.
 local function is_ahead(self, window, lead)
-  if lead <= self.gap or window.suspects >= ALLIES then return false end
-  window.suspects = window.suspects + 1
+  if lead <= self.gap or window.outlier_streak >= MOST_AHEAD then return false end
+  window.outlier_streak = window.outlier_streak + 1
   if not window.has_outliers then self.run.host.notify(AHEAD:format(window.name)) end
   window.has_outliers = true
   return true
@@ -110,11 +112,12 @@ function Outliers:is_current(window, timestamp, previous)
     return record.timestamp >= 0
       and is_ahead(self, window, timestamp - math.max(previous, record.timestamp))
   end
-  return self.found[id_of(record)] or not source.is_merged
-    and self:check(record, previous, function(i)
-      return index + i <= span.last and source.buffer:record(index + i, span.topic, span.partition)
-        or nil
-    end)
+  if self.found[id_of(record)] then return true end
+  if source.is_merged then return false end
+  return self:check(record, previous, function(i)
+    if index + i > span.last then return nil end
+    return source.buffer:record(index + i, span.topic, span.partition)
+  end)
 end
 
 return Outliers

@@ -1,6 +1,6 @@
 -- Detects a fold's edits of its record, which other windows and on_late get too. A copy for each
 -- fold would cost more, and lose the marks of decoded values.
-local snapshots = {}
+local record_edits = {}
 
 local spare ---@type any[]? Taken while in use, because a fold may add to another window.
 
@@ -34,17 +34,17 @@ end
 ---@param record table
 ---@return any[] list
 ---@return integer length
-function snapshots.take(record)
+function record_edits.snapshot(record)
   local list = spare or {}
   spare = nil
   return list, add(list, 0, record)
 end
 
---- Whether the record is as `take` has found it. Call it once.
+--- Whether the record is as `snapshot` has found it. Call it once.
 ---@param list any[]
 ---@param length integer
 ---@return boolean
-function snapshots.holds(list, length)
+function record_edits.is_unchanged(list, length)
   local at = 0
   while at < length do
     local t, last = list[at + 1], list[at + 2]
@@ -61,4 +61,4 @@ function snapshots.holds(list, length)
   return true
 end
 
-return snapshots
+return record_edits

@@ -68,11 +68,13 @@ function Set:open(store, name, given)
   if not window.contents then return nil, message, code end
   local header = window.contents:header()
   window.job = core.digest("", { { value = self.run.options.group } })
-  if header == false or header and header.job ~= window.job then
-    return nil, FOREIGN:format(name, header and "another group's windows" or "other keys"), "exists"
+  if header == false then return nil, FOREIGN:format(name, "other keys"), "exists" end
+  if header and header.job ~= window.job then
+    return nil, FOREIGN:format(name, "another group's windows"), "exists"
   end
-  window.name, window.set, window.undone, window.suspects = name, self, false, 0
-  window.active_ms = window.idle and header and header.active_ms or 0
+  window.name, window.set, window.undone, window.outlier_streak = name, self, false, 0
+  window.active_ms = 0
+  if window.idle and header then window.active_ms = header.active_ms end
   window.is_active = window.active_ms == 0
   window.quiet_since, window.is_due, window.closing = self.run.now(), true, {}
   of_job.target.has_windows = true

@@ -16,25 +16,27 @@ local LARGE_BYTES = 1024
 function Borrowed.new() return setmetatable({ short = false, long = false }, Borrowed) end
 
 --- Returns whether the script gets the table's cached value.
----@param state table
+---@param tbl table
 ---@param key string
 ---@param is_read_only boolean
 ---@param is_get? boolean an iteration borrows only large values
 ---@return boolean
-function Borrowed:grant(state, key, is_read_only, is_get)
-  local _, _, text = state.holds(state, key)
-  local term = text and (is_read_only and #text >= LARGE_BYTES and "long" or is_get and "short")
-  if not term then return false end
+function Borrowed:grant(tbl, key, is_read_only, is_get)
+  local _, _, text = tbl.holds(tbl, key)
+  if not text then return false end
+  local is_long = is_read_only and #text >= LARGE_BYTES
+  if not (is_long or is_get) then return false end
+  local term = is_long and "long" or "short"
   local tables = self[term] or {}
-  self[term], tables[state] = tables, tables[state] or {}
-  tables[state][key] = true
+  self[term], tables[tbl] = tables, tables[tbl] or {}
+  tables[tbl][key] = true
   return true
 end
 
 local function evict(self, term)
   if not self[term] then return end
-  for state, keys in pairs(self[term]) do
-    for key in pairs(keys) do state.before_write(state, key) end
+  for tbl, keys in pairs(self[term]) do
+    for key in pairs(keys) do tbl.before_write(tbl, key) end
   end
   self[term] = false
 end

@@ -1,25 +1,25 @@
 -- The keys that have one index key, as a job sees them. It takes them from the table's own lookup
 -- only as iterations need them, and passes over each key that has left only once.
 
----@class sediment.job.members
+---@class sediment.job.index_lookup
 ---@field stored fun(): string? the table's lookup
 ---@field keys string[]
 ---@field is_listed table<string, boolean>
 ---@field is_new table<integer, boolean> the table does not have that key in this group
 ---@field skips table<integer, integer> from a key that has left to a later index
-local Members = {}
-Members.__index = Members
+local IndexLookup = {}
+IndexLookup.__index = IndexLookup
 
 ---@param stored fun(): string?
----@return sediment.job.members
-function Members.new(stored)
+---@return sediment.job.index_lookup
+function IndexLookup.new(stored)
   local self = { stored = stored, keys = {}, is_listed = {}, is_new = {}, skips = {} }
-  return setmetatable(self, Members)
+  return setmetatable(self, IndexLookup)
 end
 
 ---@param key string
 ---@param is_new boolean
-function Members:add(key, is_new)
+function IndexLookup:add(key, is_new)
   if self.is_listed[key] then return end
   local i = #self.keys + 1
   self.keys[i], self.is_new[i], self.is_listed[key] = key, is_new, true
@@ -40,7 +40,7 @@ end
 --- A key that the loop itself adds is not visited, so that the loop ends.
 ---@param is_member fun(key: string): boolean
 ---@return fun(): string?
-function Members:iterator(is_member)
+function IndexLookup:iterator(is_member)
   local at, count, is_visited = 0, #self.keys, {}
   return function()
     while true do
@@ -58,4 +58,4 @@ function Members:iterator(is_member)
   end
 end
 
-return Members
+return IndexLookup

@@ -131,6 +131,16 @@ end
 
 -- ---- writing ----
 
+-- A backdated write would hide from watchers that the job's earlier value has expired.
+local function show_expiry(self, key, timestamp)
+  local own = self.view:own(key)
+  if not (own and expiry.is_hidden(self.real, own.deadline, timestamp)) then return end
+  tables.write(self, "delete", key, nil, { timestamp = timestamp, headers = expired.HEADERS })
+end
+
+-- Whether the offset -1 may have meant an earlier uncommitted write than this one.
+local function is_ambiguous(own) return (own.previous or own.size) and not own.is_read end
+
 --- Buffers a write that access.prepare has accepted. Returns as put.
 ---@param self sediment.job.table
 ---@param method string
@@ -140,7 +150,8 @@ end
 ---@return integer?, any, string?
 function tables.write(self, method, key, text, options)
   -- An in-memory table must first decode and index the value.
-  if self.coalesces and not options and self.outbox.may_edit and self.real.map then
+  local may_edit = self.coalesces and self.outbox.may_edit and self.real.map
+  if may_edit and not options then
     local bytes = type(text) == "string" and text or small_integers.text(text)
     if coalescing.edit(self.outbox, self, key, bytes) then return UNCOMMITTED, UNCOMMITTED end
   end
@@ -148,41 +159,35 @@ function tables.write(self, method, key, text, options)
     options and deadlines.only(options, self.outbox.now))
   if not version then return nil, size, code end
   self.view:admit(key, version.text)
-  local own = text and options and options.timestamp and self.view:own(key)
-  if options and own and expiry.is_hidden(self.real, own.deadline, options.timestamp) then
-    local marked = { timestamp = options.timestamp, headers = expired.HEADERS }
-    tables.write(self, "delete", key, nil, marked)
-  end
-  version.state, self.target.is_written = self.real, true
+  if text and options and options.timestamp then show_expiry(self, key, options.timestamp) end
+  version.tbl, self.target.is_written = self.real, true
   self.outbox:write(self.target, key, version, size, self.coalesces)
   return UNCOMMITTED, UNCOMMITTED
 end
 
 --- The commit checks that the key is unchanged. On a cluster, that follows the commit.
 ---@param self sediment.job.table
----@param state table
+---@param tbl table
 ---@param key string
 ---@param change sediment.table.change
 ---@param instant? sediment.table.instant
 ---@return any, any, string?
-function tables.modify(self, state, key, change, instant)
-  local is_checked = state.log.has_conditional_append
+function tables.modify(self, tbl, key, change, instant)
+  local is_checked = tbl.log.has_conditional_append
   if not (is_checked or self.outbox.owns_tables) then return changes.unsupported(change) end
   self.target.is_read, self.target.has_output = true, true -- Even if it fails, as in a replay.
   if not is_checked then conditions.note(self) end
   local own, since, message, code = self.view:own(key), nil, nil, nil
-  if is_checked and not own then since, message, code = write.read_positions(state) end
+  if is_checked and not own then since, message, code = write.read_positions(tbl) end
   if message then return nil, message, code end
-  local done, text, options, offset, p, deadline = changes.resolve(change, state, key, own, instant)
+  local done, text, options, offset, p, deadline = changes.resolve(change, tbl, key, own, instant)
   if not done then return done, text, options end
-  if change.if_offset and own and (own.previous or own.size) and not own.is_read then
-    self.target.has_vague_condition = true
-  end
+  if change.if_offset and own and is_ambiguous(own) then self.target.has_vague_condition = true end
   local written, where, why = tables.write(self, change.method, key, text, options)
   if not written then return nil, where, why end
   if since then
     self.outbox:depend {
-      state = state, since = since, key = key, offset = offset, partition = p, deadline = deadline,
+      tbl = tbl, since = since, key = key, offset = offset, partition = p, deadline = deadline,
     }
   end
   return written, where
@@ -215,9 +220,9 @@ function Own:incr(key, by, options)
   key = to_key(key, "incr")
   local step, init, ms, sync = atomic.incr_arguments(access.JOB, by, options)
   local own = self.view:own(key)
-  ---@type any
-  local sum = own and own.state == self.real and not own.deadline and own.count
-    and atomic.sum(own.count, step)
+  local is_own_counter = own and own.count and own.tbl == self.real
+  local sum ---@type any
+  if is_own_counter and not own.deadline then sum = atomic.sum(own.count, step) end
   local done, message, code
   if sum then
     done, message, code = tables.write(self, "incr", key, sum)
@@ -226,8 +231,8 @@ function Own:incr(key, by, options)
     done = sum
   end
   if not done then return nil, message, code end
-  own = not self.real.format and self.target.versions[key] or nil
-  if own then own.count = sum end
+  own = self.target.versions[key]
+  if own and not self.real.format then own.count = sum end
   return sum
 end
 
@@ -249,7 +254,7 @@ local function needs_update(self, name, key)
   local target = self.target
   if target.has_output and self.outbox.owns_tables and not target.is_local then return false end
   local own = name == "get" and target.versions[key]
-  return not (own and own.state)
+  return not (own and own.tbl)
 end
 
 local WRITES = { put = true, add = true, delete = true, incr = true, expire = true }

@@ -1,17 +1,17 @@
 -- The contents of a table with a job's uncommitted writes. What iterations and counts need is
 -- brought up to date only when one of them is called, and only for the keys that have changed.
-local Members = require "sediment.job.output.table.index_lookup"
+local IndexLookup = require "sediment.job.output.table.index_lookup"
 local Uncommitted = require "sediment.table.rules.uncommitted"
 local access = require "sediment.table.rules.access"
 local check = require "sediment.base.check"
 local errors = require "sediment.base.errors"
 local index_keys = require "sediment.table.memory.index.keys"
 local table_index = require "sediment.table.memory.index"
-local winner = require "sediment.job.output.table.winning_version"
+local winning_version = require "sediment.job.output.table.winning_version"
 local warnings = require "sediment.table.rules.warnings"
 
 ---@class sediment.job.view
----@field state table
+---@field tbl table
 ---@field outbox sediment.job.outbox
 ---@field target sediment.job.target
 ---@field touched string[] the target's list, which a commit replaces
@@ -22,32 +22,32 @@ local warnings = require "sediment.table.rules.warnings"
 ---@field gain integer their sum
 ---@field added? table indexes of the uncommitted values
 ---@field hidden? table indexes of the values that those replace
----@field members table<string, table<any, sediment.job.members>> of the lookups since the commit
+---@field members table<string, table<any, sediment.job.index_lookup>> of lookups since the commit
 ---@field is_disturbed boolean another writer has changed an uncommitted key
 local View = {}
 View.__index = View
 
-local function new_indexes(state)
+local function new_indexes(tbl)
   local functions = {}
-  for name, index in pairs(state.indexes) do functions[name] = index.of end
-  return table_index.new(functions, warnings.of(state))
+  for name, index in pairs(tbl.indexes) do functions[name] = index.of end
+  return table_index.new(functions, warnings.of(tbl))
 end
 
 local function forget(self)
-  local state, cursor = self.state, self.cursor ---@type table, any
+  local tbl, cursor = self.tbl, self.cursor ---@type table, any
   if cursor then cursor:close() end
   self.seen, self.cursor, self.gains, self.gain, self.members = 0, false, {}, 0, {}
   self.uncommitted:clear()
-  if state.indexes then self.added, self.hidden = new_indexes(state), new_indexes(state) end
+  if tbl.indexes then self.added, self.hidden = new_indexes(tbl), new_indexes(tbl) end
 end
 
----@param state table
+---@param tbl table
 ---@param target sediment.job.target
 ---@param outbox sediment.job.outbox
 ---@return sediment.job.view
-function View.new(state, target, outbox)
+function View.new(tbl, target, outbox)
   local self = setmetatable({
-    state = state, target = target, touched = target.touched, uncommitted = Uncommitted.new(state),
+    tbl = tbl, target = target, touched = target.touched, uncommitted = Uncommitted.new(tbl),
     outbox = outbox,
   }, View)
   forget(self)
@@ -56,11 +56,11 @@ end
 
 -- A commit updates only the tables that it has written through.
 local function follow_commit(self)
-  local state = self.state
+  local tbl = self.tbl
   forget(self)
-  local is_current = self.target.updated == state
-  local is_callback = state:is_inside()
-  if not (is_current or is_callback or state.time) then errors.must(state.read_on(state)) end
+  local is_current = self.target.updated == tbl
+  local is_callback = tbl:is_inside()
+  if not (is_current or is_callback or tbl.time) then errors.must(tbl.read_on(tbl)) end
   self.touched = self.target.touched
 end
 
@@ -71,22 +71,22 @@ function View:own(key)
   local target = self.target
   if self.touched ~= target.touched then follow_commit(self) end
   local version = target.versions[key]
-  if not (version and access.covers(self.state, key)) then return nil end
+  if not (version and access.covers(self.tbl, key)) then return nil end
   if self.outbox.observed then self.outbox.observed[version] = target end
-  return winner(self.state, key, version)
+  return winning_version(self.tbl, key, version)
 end
 
 ---@param key string
 ---@param is_get? boolean two gets in one call return the same value, as outside a job
 ---@return any
 function View:get(key, is_get)
-  local own, state, is_read_only = self:own(key), self.state, not self.target.has_output
-  local is_cached = state.decode and (state.evict or not state.cached_decode) and not own
-  if is_cached and self.outbox.borrowed:grant(state, key, is_read_only, is_get) then
-    return (state:get(key))
+  local own, tbl = self:own(key), self.tbl
+  if own then return (access.own_value(tbl, key, own.text, own.deadline)) end
+  local is_cached = tbl.decode and (tbl.evict or not tbl.cached_decode)
+  if is_cached and self.outbox.borrowed:grant(tbl, key, not self.target.has_output, is_get) then
+    return (tbl:get(key))
   end
-  if not own then return (access.private_value(self.state, key)) end
-  return (access.own_value(self.state, key, own.text, own.deadline))
+  return (access.private_value(tbl, key))
 end
 
 --- Returns a value that nobody else has, with the rest of the key's entry.
@@ -95,8 +95,8 @@ end
 ---@return any value, integer? offset, integer? timestamp, integer? partition, integer? deadline
 function View:find(key, instant)
   local own = self:own(key)
-  if not own then return self.state:find(key, true, instant) end
-  local value = access.own_value(self.state, key, own.text, own.deadline, instant)
+  if not own then return self.tbl:find(key, true, instant) end
+  local value = access.own_value(self.tbl, key, own.text, own.deadline, instant)
   if value == nil then return nil end
   local timestamp = own.options and check.position(own.options.timestamp)
   return value, access.UNCOMMITTED, timestamp, access.UNCOMMITTED, own.deadline
@@ -108,35 +108,36 @@ end
 ---@param text? string
 ---@return boolean
 function View:admit(key, text)
-  local state, value = self.state, text
-  local may_reject = state.decode and not state.encode and not state.map
-  if may_reject or self.added then value = access.own_value(state, key, text) end
+  local tbl, value = self.tbl, text
+  local may_reject = tbl.decode and not tbl.encode and not tbl.map
+  if may_reject or self.added then value = access.own_value(tbl, key, text) end
   if self.added then table_index.look(self.added, key, value) end
   return value ~= nil
 end
 
 local function place_of(self, name, key)
-  return (self:own(key) and self.added or self.state.indexes)[name].places[key]
+  return (self:own(key) and self.added or self.tbl.indexes)[name].places[key]
 end
 
 local function note(self, key)
-  local state, own = self.state, self:own(key)
-  local is_stored, is_kept = state.holds(state, key), self:admit(key, own and own.text)
+  local tbl, own = self.tbl, self:own(key)
+  local is_stored, is_kept = tbl.holds(tbl, key), self:admit(key, own and own.text)
   if not own then is_kept = is_stored end
   if self.added then
     for name, index in pairs(self.hidden) do
-      index.coming = own and state.indexes[name].places[key]
+      index.coming = own and tbl.indexes[name].places[key]
     end
     table_index.move(self.hidden, key)
     table_index.move(self.added, key)
     for name, groups in pairs(self.members) do
-      local stored = state.indexes[name].places[key]
+      local stored = tbl.indexes[name].places[key]
       for place in index_keys.each(place_of(self, name, key)) do
         if groups[place] then groups[place]:add(key, not index_keys.has(stored, place)) end
       end
     end
   end
-  local gain = (is_kept and 1 or 0) - (is_stored and 1 or 0)
+  local gain = is_kept and 1 or 0
+  if is_stored then gain = gain - 1 end
   self.gain, self.gains[key] = self.gain + gain - (self.gains[key] or 0), gain
   self.is_disturbed = self.is_disturbed or own ~= nil
   self.uncommitted:note(key, not is_kept)
@@ -144,14 +145,14 @@ end
 
 function View:refresh()
   if self.touched ~= self.target.touched then follow_commit(self) end
-  local state, touched, cursor = self.state, self.touched, self.cursor
+  local tbl, touched, cursor = self.tbl, self.touched, self.cursor
   if not touched[1] then return end
   self:own(touched[#touched]) -- A count in on_change depends on every write.
   if cursor then
     local ok, is_complete = pcall(Uncommitted.drain, cursor, note, self)
     if not (ok and is_complete) then forget(self) end
   end
-  self.cursor = self.cursor or state.new_cursor(state, "")
+  self.cursor = self.cursor or tbl.new_cursor(tbl, "")
   self.target.noted = #touched
   for i = self.seen + 1, #touched do
     note(self, touched[i])
@@ -166,7 +167,7 @@ function View:count(name, place)
   local count
   self:refresh()
   repeat
-    self.is_disturbed, count = false, self.state:count(name, place)
+    self.is_disturbed, count = false, self.tbl:count(name, place)
     self:refresh()
   until not self.is_disturbed
   if name == nil then return count + self.gain end
@@ -176,7 +177,7 @@ end
 
 -- An iteration of a shared table decodes each value for its caller, but one in memory does not.
 local function value_of(self, key, stored)
-  local is_private = stored ~= nil and (self.state.map or type(stored) ~= "table")
+  local is_private = stored ~= nil and (self.tbl.map or type(stored) ~= "table")
   if is_private and not self:own(key) then return stored end
   return self:get(key)
 end
@@ -193,9 +194,9 @@ end
 ---@param prefix string
 ---@return fun(): string?, any
 function View:pairs(prefix)
-  if self.state.ordered then return self:range { prefix = prefix } end
+  if self.tbl.ordered then return self:range { prefix = prefix } end
   self:refresh()
-  return self.uncommitted:pairs(self.state:pairs { prefix = prefix }, function(key, stored)
+  return self.uncommitted:pairs(self.tbl:pairs { prefix = prefix }, function(key, stored)
     if key:sub(1, #prefix) == prefix then return value_of(self, key, stored) end
   end)
 end
@@ -203,7 +204,7 @@ end
 local function members_of(self, name, place)
   local groups = self.members[name] or {}
   if groups[place] then return groups[place] end
-  local members = Members.new(self.state:lookup(name, place))
+  local members = IndexLookup.new(self.tbl:lookup(name, place))
   for key in pairs((assert(table_index.at(self.added, name, place)))) do members:add(key, true) end
   -- Without a cursor, nothing would add the keys of other writers.
   if self.cursor and place ~= nil and place == place then
