@@ -41,8 +41,9 @@ function disk.after_commit(output)
   if not outbox.is_local then return end
   for _, target in pairs(outbox.targets) do
     local tbl = target.updated
-    local is_open = tbl and not (tbl.closed or tbl.life.closed)
-    if is_open then space.limit(outbox.store, tbl, math.huge) end
+    if tbl and not (tbl.closed or tbl.life.closed) then
+      space.limit(outbox.store, tbl, math.huge)
+    end
   end
   disk.limit_commit(output)
 end

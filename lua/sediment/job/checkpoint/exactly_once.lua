@@ -150,7 +150,7 @@ end
 ---@param self sediment.checkpoint
 ---@return boolean
 function exactly_once.end_replay(self)
-  local run, output, replay = self.run, self.run.output, self.run.replay
+  local run, output, replay = self.run, self.run.output, assert(self.run.replay)
   replay_rules.check_reads(output.history, run.script.dead_letter)
   if replay.missed then missed_deletions.confirm(run, replay.missed) end
   local objection = replay:objection(is_empty(run.state))

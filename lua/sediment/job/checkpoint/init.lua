@@ -95,9 +95,9 @@ end
 
 --- Also replaces the contents of the state, if there is a usable checkpoint.
 function Checkpoint:load()
-  local run, saved, reason = self.run, nil, "--from replaces the checkpoint"
+  local run = self.run
   if run.group then proposal.settle(self) end
-  if run.from == nil then saved, reason = resume.load(self) end
+  local saved, reason = resume.load(self)
   restore_state(self, saved)
   self.budget, self.digest = Budget.new(run.now()), nil
   self.edited = saved ~= nil and saved.digest ~= nil and saved.digest ~= run.script.digest

@@ -88,6 +88,7 @@ end
 ---@return string? reason what has changed: with `saved`, --keep-state overrides it
 function resume.load(checkpoint)
   local run, script = checkpoint.run, checkpoint.run.script
+  if run.from ~= nil then return nil, "--from replaces the checkpoint" end
   local loaded, message, code = checkpoint.file:load()
   if code == "not_found" then return nil, run.interruption or explain_absence(run) end
   if code == "corrupt" then return nil, discard_corrupt(run, message) end

@@ -1,9 +1,5 @@
 -- The consumer group of a job with a state. The job reads every partition by itself, and only
 -- commits here.
-local lazy = require "sediment.base.lazy"
-
-local cluster_group = lazy.require "sediment.kafka.cluster_group"
-local cluster_groups = lazy.require "sediment.kafka.groups"
 local errors = require "sediment.base.errors"
 local job_commit = require "sediment.metadata.job_commit"
 local sources = require "sediment.job.input.source"
@@ -44,9 +40,9 @@ function Group.open(run)
   if not run.is_cluster then
     self.member = sources.of_store(store, { topics = run.script.reads, group = name })
   elseif run.output then
-    self.client = cluster_group(store, name)
+    self.client = require "sediment.kafka.cluster_group"(store, name)
   else
-    self.client = must(cluster_groups.committer(store, name))
+    self.client = must(require("sediment.kafka.groups").committer(store, name))
   end
   return self
 end

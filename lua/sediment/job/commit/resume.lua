@@ -32,6 +32,7 @@ local NONE = {}
 local function position_of(committed)
   local commit = committed.job or NONE
   local at = commit.at and position.decode(commit.at) or old_encodings.position(commit)
+  ---@cast at sediment.job.position
   at.offset, at.first = committed.offset, commit.start or commit.first
   at.floor = at.floor or committed.purge_floor or -1
   return at

@@ -311,7 +311,7 @@ end
 
 -- Returns the pause.
 local function fail(self, raised)
-  local code = type(raised) == "table" and raised.code
+  local code = type(raised) == "table" and raised.code or nil ---@type string?
   local message = code and raised.message or check.bare(tostring(raised))
   if self:will_retry(raised) then
     local pause_ms = set_retrying(self, message, code or "io")

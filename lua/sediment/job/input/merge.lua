@@ -1,4 +1,4 @@
--- `order = "timestamp"`: a source (job/input/source.lua) that merges the partitions of another one.
+-- `order = "timestamp"`: a source (source.lua) that merges the partitions of another one.
 --
 -- Each partition has a bounded queue of records that were read ahead, and the oldest head is
 -- delivered next. That choice depends only on the positions, so a resumed run makes it again.

@@ -1,8 +1,5 @@
 -- Describes the partitions that a job reads, and says why a saved position in one is not valid.
-local lazy = require "sediment.base.lazy"
-
 local bytes = require "sediment.base.bytes"
-local cluster_deletions = lazy.require "sediment.kafka.table.deletions"
 local core = require "sediment.core"
 local ends = require "sediment.job.input.ends"
 local errors = require "sediment.base.errors"
@@ -101,8 +98,9 @@ local function local_logs(topic)
 end
 
 local function cluster_logs(topic)
+  local deletions = require "sediment.kafka.table.deletions"
   local function is_overdue(age_ms)
-    return age_ms < 0 or must(cluster_deletions.missed(topic, core.monotonic_ms() - age_ms))
+    return age_ms < 0 or must(deletions.missed(topic, core.monotonic_ms() - age_ms))
   end
   local count, logs = must(topic:partitions()), {}
   local starts = must(kafka_core().offsets_at(topic, count, LOG_START))

@@ -93,8 +93,8 @@ function Output:restore(saved, outputs)
   self.history = saved and saved.history or history.new(not saved)
   self.history.outputs = outputs or self.history.outputs
   self.is_done, self.is_repeated = false, run.from ~= nil and not run.script.on_reset
-  local keeps_marks = saved and not run.resetting
-  self.state_topics:restore(keeps_marks and saved.own or {})
+  local marks = saved and not run.resetting and saved.own
+  self.state_topics:restore(marks or {})
 end
 
 --- Returns the marks for the next commit. A job that has lost one of those topics starts again if
@@ -103,9 +103,9 @@ end
 ---@return sediment.job.marks
 function Output:check_state_topics(past)
   local marks, reason = self.state_topics:check(past)
-  if not reason then return marks end
-  if not self.run.script.on_reset then stop.with_remedy(reason, RESTORE_STORE) end
-  return errors.fail("resync", reason)
+  if reason and self.run.script.on_reset then errors.fail("resync", reason) end
+  if reason then stop.with_remedy(reason, RESTORE_STORE) end
+  return marks
 end
 
 local function accept_state_topics(self)

@@ -93,7 +93,7 @@ local function headers_of_header(self)
   if not offset then return nil end
   if offset ~= self.fetched_offset then
     local text, headers, code = lookahead.fetch(self.table.real, "t", p, offset)
-    if text == nil then errors.fail(code, headers) end
+    errors.must(text, headers, code)
     self.fetched_offset, self.fetched = offset, text and headers or nil
   end
   return self.fetched

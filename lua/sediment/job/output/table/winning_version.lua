@@ -35,7 +35,7 @@ end
 local function uncover(tbl, key, version)
   if not version.value then return {} end
   local text, headers, code = lookahead.fetch(tbl, key, version.partition, version.offset)
-  if text == nil then errors.fail(code, headers) end
+  errors.must(text, headers, code)
   local options = { timestamp = version.timestamp, headers = text and headers or nil }
   local deadline = deadlines.of(options, 0)
   return { text = text or nil, options = options, headers = options.headers, deadline = deadline }
