@@ -44,7 +44,7 @@ local fields = {}
 --- kv/topic.lua:
 ---@field kv sediment.table.kv_topic|false
 --- rules/retention.lua:
----@field retention sediment.table.rules.retention|false
+---@field retention sediment.table.retention|false
 ---@field longest_life_ms number that a write has asked for
 --- rules/returned_offsets.lua:
 ---@field returned sediment.table.returned_offsets

@@ -46,7 +46,7 @@ for name, row in pairs(methods.ROWS) do
     local tbl, message, code = self.opened, nil, nil
     if not tbl then tbl, message, code = open_for_use(self, name) end
     if tbl then return tbl[name](tbl, a, b, c) end
-    if row.raises then errors.fail(code, message) end
+    if row.raises then errors.must(nil, message, code) end
     return nil, message, code
   end
 end

@@ -62,7 +62,8 @@ local function apply_all(update, p, reader, is_mark)
     if is_wanted and (offset >= position or is_mark) then
       if seen then seen[key] = true end
       local apply = offset >= position and contents.apply or contents.recover
-      if not apply(update, p, key, value, offset, timestamp, headers and core.deadline(headers)) then
+      local deadline = headers and core.deadline(headers)
+      if not apply(update, p, key, value, offset, timestamp, deadline) then
         return restart_with_tombstones(update, p)
       end
     end

@@ -1,8 +1,8 @@
 -- Undoes a caller's changes to a decoded value whose write was rejected.
 --
 -- Reads of an in-memory table return the value itself, and callers edit it before they write it
--- back. A write therefore marks the key as `edited`, and applying a record clears the mark. If it is
--- still there at the next read, the value is decoded again from `texts`. Only a value that a
+-- back. A write therefore marks the key as `edited`, and applying a record clears the mark. If it
+-- is still there at the next read, the value is decoded again from `texts`. Only a value that a
 -- snapshot has saved decoded has no text there, and is read from the log.
 local deep_copy = require "sediment.base.deep_copy"
 local errors = require "sediment.base.errors"

@@ -11,8 +11,8 @@ local failures = {}
 
 local is_own = setmetatable({}, { __mode = "k" })
 
----@param code string
----@param message string
+---@param code any
+---@param message any
 function failures.fail(code, message)
   local failure = core.error(message, code)
   is_own[failure] = true

@@ -49,8 +49,9 @@ local must = failures.must
 --- Returns the table to ordinary waits and updates, which verify the log each second.
 ---@param tbl table
 function idle_poller.reset(tbl)
-  if not tbl.idle then return end
-  local may_have_sleepers = tbl.idle.survey ~= nil
+  local period = tbl.idle ---@type sediment.table.idle_period|false
+  if not period then return end
+  local may_have_sleepers = period.survey ~= nil
   tbl.idle, tbl.verified_ms = false, math.min(tbl.verified_ms, core.monotonic_ms())
   if may_have_sleepers and tbl.scheduler:can_yield() then tbl.scheduler:notify() end
 end

@@ -35,7 +35,8 @@ local choose_goal, begin
 local function has_prefix(self, key) return key:sub(1, #self.prefix) == self.prefix end
 
 local function forget(self, key)
-  if self.beside_file[key] then self.beside_file[key], self.beside_file_count = nil, self.beside_file_count - 1 end
+  if not self.beside_file[key] then return end
+  self.beside_file[key], self.beside_file_count = nil, self.beside_file_count - 1
 end
 
 local function track(self, key, value, offset, p)
@@ -403,13 +404,13 @@ function Cursor.new(tbl, prefix, from_now)
   local self = setmetatable({
     tbl = tbl, prefix = prefix, phase = begin, at = 0, batch = NONE, keys = NONE,
     base = Snapshot.empty(), goal = from_now and Snapshot.of(tbl), older = {},
-    beside_file = {}, beside_file_count = 0, -- key -> the partition and offset of its reported value
+    beside_file = {}, beside_file_count = 0, -- key -> partition and offset of its reported value
     deadlines = Deadlines.new(tbl), expired = false,
     held = false, -- the change that follows a reported expiry
     is_exact = false, -- the reported keys are those of the base's file
     has_compared = false, follows_comparison = false, -- see is_superseded
     is_ahead = false, -- it has reported up to the positions of a skewed base
-    may_differ_from_base = false, -- a key may have been reported with another record than the base's
+    may_differ_from_base = false, -- a key may have been reported with another record
   }, Cursor)
   if not self.goal then return self end
   for _, key in ipairs(private_keys(self)) do
