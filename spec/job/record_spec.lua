@@ -71,7 +71,7 @@ describe("a job with tables", function()
     fails("policy", "are gone", counter())
   end)
 
-  it("still knows its schema and its tables after a seek", function()
+  it("continues with its tables as they are after a seek of all its partitions", function()
     append(0)
     append(0)
     assert(drain(counter()))

@@ -251,9 +251,10 @@ end
 --- store:delete_group, which also deletes the state of the group's queues.
 ---@param store any
 ---@param group string
----@return true
+---@return true, nil, nil
 function queues.delete_group(store, group)
-  return groups.delete(store, group, function() return delete_queues(store, group) end)
+  groups.delete(store, group, function() return delete_queues(store, group) end)
+  return true, nil, nil -- Released programs may print all three.
 end
 
 return queues

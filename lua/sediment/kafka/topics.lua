@@ -134,7 +134,7 @@ function topics.alter(topic, config, names)
     if name == "partitioner" then set.partitioner = "murmur2" end
   end
   if set.partitioner then set_partitioner(topic, set.partitioner) end
-  return true
+  return true, nil, nil
 end
 
 -- ------------------------------------------------------------------------------------------------------------------------------- opening

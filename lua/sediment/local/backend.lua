@@ -330,7 +330,7 @@ end
 function Backend:committed(topic, p)
   local handle = errors.catch(Share.topic_of, self, topic)
   local found = self.commits:get(topic, p, handle and core.topic_id(handle))
-  if not found then return nil end
+  if not found then return nil, nil, nil end
   return found.offset, found.metadata
 end
 

@@ -161,8 +161,12 @@ return function(job)
     resetting = facts.resetting, incomplete_log = facts.incomplete,
     is_done = facts.done == true and job.record.newest.token ~= nil,
   }
-  local reason = lost or change_of_script(job) or run.positions:obstacle(saved)
-  reason = reason or run.interruption
+  -- An operator who has moved every partition has chosen to continue with the tables as they are.
+  local is_all_moved = is_moved and not job.record.newest.token
+  if is_all_moved then saved.own = {} end
+  local reason = lost
+  if not (reason or is_all_moved) then reason = change_of_script(job) end
+  reason = reason or run.positions:obstacle(saved) or run.interruption
   if not reason then return saved end
   if run.options.keep_state then return keep_tables(run, saved, reason, lost ~= nil) end
   if lost then stop.with_tables(lost) end
