@@ -4,6 +4,9 @@
 #include "table/span.h"
 #include "table/tree.h"
 
+/* The least waste is higher for a handle that has made many writes, so that a small busy table is
+** rewritten rarely. A file thus stays within about 1.5 times its live data plus 350 kB, or 5.5 MB
+** more under such a handle. The manual states only the larger bound. */
 enum { SLOTS_MIN = 128, WASTE_MIN = 256 << 10, WASTE_HOT = 4 << 20 };
 enum { CHURN_SLOTS = 4096, CHURN_SLOTS_HOT = 32768 }; /* They count as waste. */
 enum { GROWTH_STEP = 8, GROWTH_MAX = 10 }; /* The margin absorbs changes in the estimate. */

@@ -2,6 +2,8 @@
 **
 ** While a span is open, the state also describes the table as it was before, and each new entry
 ** links to the one that readers still see. One commit ends the span. Any writer can continue it.
+** A rewrite copies both entries, so the heap holds at most two per key after it. The published
+** tree's nodes are not reused until the span ends. A single `put` needs no span.
 */
 #ifndef SDM_TABLE_SPAN_H
 #define SDM_TABLE_SPAN_H

@@ -3,6 +3,11 @@
 ** Adding or deleting a key copies the path to its leaf. The root is part of the file's state, so
 ** one commit publishes the tree and the slot together. Empty nodes are removed, but nodes are not
 ** merged: deletions leave garbage in the heap too, and the rewrite that follows builds a new tree.
+**
+** Replaced nodes are reused after a delay; a reader copies each node, and seeks again if it is too
+** new. A rewrite builds the new tree by ordinary inserts, which makes converting an unordered file
+** the same operation. While a file has no tree and cannot be converted, a range scans it for every
+** 128 keys. The tree takes 10 to 20 bytes per key.
 */
 #ifndef SDM_TABLE_TREE_H
 #define SDM_TABLE_TREE_H

@@ -103,7 +103,7 @@ local function head(runs, n)
 end
 
 -- The digest with the records of these runs, read once more: those of a chunk that was cut short. "unknown": compaction has taken some of
--- them from the source meanwhile, so that only comparing can tell (compare.lua).
+-- them from the source meanwhile, so that only comparing can tell (compare/).
 local function digest_of(self, runs)
   local list, at, want = {}, 1, 0
   local last = runs[#runs]
