@@ -295,7 +295,7 @@ function dict.new(store, name, options)
   check_arguments(store, name, options)
   local handle = type(store) == "table" and store --[[@as table]] or nil
   local is_cluster = handle and address.is_cluster(handle.path)
-  if is_cluster or not check.is_local_store(store) then
+  if is_cluster or not check.is_local(store) then
     return nil, "a dict needs a local store: a cluster has no conditional append", "unsupported"
   end
   local self = setmetatable({

@@ -6,10 +6,6 @@ local errors = require "sediment.base.errors"
 
 local call = {}
 
----@param object any a store or a topic
----@return boolean
-function call.is_local(object) return not getmetatable(object).__name:find "kafka" end
-
 --- Turns a function that raises its failures into a topic method.
 ---@param name string
 ---@param method function
@@ -53,7 +49,7 @@ end
 ---@param store sediment.store
 ---@param visit fun(name: string, topic: sediment.topic)
 function call.each_topic(store, visit)
-  local open = call.is_local(store) and core.peek_topic or store.topic
+  local open = check.is_local(store) and core.peek_topic or store.topic
   for _, name in ipairs(errors.must(store:topics())) do
     local _, message, code =
       errors.catch(function() visit(name, errors.must(open(store, name))) end)

@@ -1,6 +1,7 @@
 -- Worst-case disk use, from the configs and beside the actual use.
 local Estimate = require "sediment.admin.store_estimate"
 local call = require "sediment.admin.call"
+local check = require "sediment.base.check"
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
 local group_status = require "sediment.admin.group_status"
@@ -84,7 +85,7 @@ end
 ---@return table<string, sediment.group_position[]> positions by topic
 function capacity.plan(store)
   local plan, by_topic = { topics = {}, groups_at_risk = {}, worst_case = 0, growth = 0 }, {}
-  local is_local, groups = call.is_local(store), group_status.all(store)
+  local is_local, groups = check.is_local(store), group_status.all(store)
   local estimate, sizes = nil, {}
   if is_local then
     estimate, sizes = Estimate.begin(store, plan)

@@ -59,7 +59,7 @@ end
 ---@param store sediment.store
 ---@return table<string, sediment.group_status>
 function group_status.all(store)
-  if check.is_local_store(store) then return of_local_store(store) end
+  if check.is_local(store) then return of_local_store(store) end
   local all = {}
   for _, name in ipairs(must(store:groups())) do
     all[name] = errors.unless("not_found", store.group, store, name)
@@ -71,7 +71,7 @@ end
 ---@param name string
 ---@return sediment.group_status
 function group_status.of(store, name)
-  if not check.is_local_store(store) then return must(store:group(name)) end
+  if not check.is_local(store) then return must(store:group(name)) end
   local all = of_local_store(store)
   local status = all[name] or { members = 0, offsets = {} }
   if status.members == 0 then

@@ -1,6 +1,7 @@
 -- Looks up one key without loading the others. It reads every partition, because a writer can
 -- choose the partition and adding partitions does not move records.
 local call = require "sediment.admin.call"
+local check = require "sediment.base.check"
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
 local versions = require "sediment.table.rules.versions"
@@ -40,7 +41,7 @@ function keys.scan(topic, options, visit)
       -- does not report how far it has cleaned, so its new records are read once.
       local is_first = not from
       from = stop
-      if call.is_local(topic) then
+      if check.is_local(topic) then
         stop = select(4, core.bounds(topic, p)) or stop
       elseif is_first then
         stop = must(topic:latest(p))
@@ -73,7 +74,7 @@ end
 ---@return table<integer, integer> floors by partition; empty on a cluster
 function keys.purge_floors(topic)
   local floors = {}
-  for p = 0, call.is_local(topic) and must(topic:partitions()) - 1 or -1 do
+  for p = 0, check.is_local(topic) and must(topic:partitions()) - 1 or -1 do
     local start, message, floor = core.bounds(topic, p)
     must(start, message, floor)
     floors[p] = floor

@@ -1,6 +1,5 @@
 -- Recognizes the partitioner that wrote a topic from a sample of its keys, and gives it to the
 -- topic's copy. Failures are raised as error objects.
-local call = require "sediment.admin.call"
 local check = require "sediment.base.check"
 local errors = require "sediment.base.errors"
 local partitioner = require "sediment.topic.partitioner"
@@ -120,7 +119,7 @@ function partitioning.adopt(topic, name)
   local config = must(topic:describe()).partitioner
   if config.value == name then return nil end
   local found = "the keys were written by the partitioner " .. name
-  if not call.is_local(topic) then
+  if not check.is_local(topic) then
     return found .. ", which a cluster cannot store; configure it in every producer"
   end
   if config.source == "topic" then return found .. ", not by " .. config.value .. ADVICE end

@@ -1,5 +1,6 @@
 -- Where consumer groups are, in time and relative to retention, and moving them.
 local call = require "sediment.admin.call"
+local check = require "sediment.base.check"
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
 local group_status = require "sediment.admin.group_status"
@@ -22,7 +23,7 @@ local HAS_MEMBERS = "group '%s' has active members; stop them first"
 ---@param offset integer
 ---@return integer?
 function positions.timestamp_at(topic, p, offset)
-  if call.is_local(topic) then return (core.timestamp_at(topic, p, offset)) end
+  if check.is_local(topic) then return (core.timestamp_at(topic, p, offset)) end
   local ok, timestamp = pcall(
     function()
       return (
@@ -70,7 +71,7 @@ end
 ---@return sediment.group_position[]
 function positions.of_topic(groups, name, topic, stats, now)
   local list, readers = {}, {}
-  local config = call.is_local(topic) and must(topic:config())
+  local config = check.is_local(topic) and must(topic:config())
   if config then group_status.add_awaited(groups, name, config) end
   for group, status in pairs(groups) do
     readers[group] = status.offsets[name] or status.subscribed and status.subscribed[name] and {}
@@ -117,7 +118,7 @@ local function resolve(topic, move, to)
     )
   end
   move.lag = stop - move.offset
-  if call.is_local(topic) and must(topic:config())["cleanup.policy"]:find "compact" then
+  if check.is_local(topic) and must(topic:config())["cleanup.policy"]:find "compact" then
     local found, _, floor = core.bounds(topic, p)
     move.purge_floor = found and floor >= move.offset and floor or nil
   end
@@ -156,7 +157,7 @@ end
 ---@param group string
 ---@return boolean
 function positions.has_checkpoint(store, group)
-  local file = call.is_local(store) and core.checkpoint_open(store, group)
+  local file = check.is_local(store) and core.checkpoint_open(store, group)
   if not file then return false end
   local loaded = file:load()
   file:close()
@@ -195,7 +196,7 @@ function positions.seek(store, group, to, options)
   if queues.seek(store, group, moves, to == "latest", options.dry_run) or options.dry_run then
     return moves
   end
-  if call.is_local(store) then
+  if check.is_local(store) then
     local previous = offsets.of_group(store, group):all()
     if offsets.has_permanent(previous) then offsets.make_permanent(store, group) end
     offsets.set_script(store, group, offsets.script_of(previous))

@@ -62,7 +62,7 @@ end
 ---@param group? string only those of this group
 ---@return { topic: string, group: string }[]
 function queues.list(store, topic, group)
-  if not call.is_local(store) then return {} end
+  if not check.is_local(store) then return {} end
   local found, list = {}, {}
   local function add(its_topic, its_group)
     if its_topic ~= (topic or its_topic) or its_group ~= (group or its_group) then return end

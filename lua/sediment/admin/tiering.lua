@@ -1,5 +1,5 @@
 -- What a store knows about its remote tier. Nothing here contacts the tier.
-local call = require "sediment.admin.call"
+local check = require "sediment.base.check"
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
 
@@ -10,7 +10,7 @@ local AS_TOTAL = -2
 --- The result of store:tier(); nil for a cluster too.
 ---@param store sediment.store
 ---@return table?
-function tiering.of(store) return call.is_local(store) and errors.must(store:tier()) or nil end
+function tiering.of(store) return check.is_local(store) and errors.must(store:tier()) or nil end
 
 --- A limit of local retention; nil unless the topic moves segments to the tier.
 ---@param config table<string, any>

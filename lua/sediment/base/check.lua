@@ -36,8 +36,6 @@ end
 ---@return boolean
 function check.is_local(object) return not getmetatable(object).__name:find("kafka", 1, true) end
 
-check.is_local_store = check.is_local
-
 --- A whole number that both Luas have exactly.
 function check.whole(value) return type(value) == "number" and value % 1 == 0 and math.abs(value) <= 2 ^ 53 end
 

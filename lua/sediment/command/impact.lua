@@ -1,5 +1,5 @@
 -- Describes what a change destroys. Nothing here fails: a corrupt topic must remain deletable.
-local call = require "sediment.admin.call"
+local check = require "sediment.base.check"
 local offsets = require "sediment.local.offsets"
 local retention_groups = require "sediment.topic.retention_groups"
 local text = require "sediment.command.text"
@@ -259,7 +259,7 @@ function impact.step(store, step)
   if step.kind == "replace" then return impact.policy(store, step.name) end
   if step.kind == "delete" then return { "--delete deletes " .. impact.topic(store, step.name) } end
   local list = step.kind == "alter" and of_alteration(store, step) or {}
-  if (step.given or step.set or {}).partitioner and not call.is_local(store) then
+  if (step.given or step.set or {}).partitioner and not check.is_local(store) then
     list[#list + 1] = ("topic '%s': a cluster does not store the partitioner; pass it to "
       .. "store:topic in each program that writes"):format(step.name)
   end

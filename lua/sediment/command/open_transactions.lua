@@ -1,6 +1,6 @@
 -- On a cluster, an open transaction hides the later records of its partition, committed ones too.
 -- A command that reports a topic's present state must say so.
-local call = require "sediment.admin.call"
+local check = require "sediment.base.check"
 local text = require "sediment.command.text"
 
 local open_transactions = {}
@@ -33,7 +33,7 @@ end
 ---@param command string
 ---@param topic? sediment.topic
 function open_transactions.warn(command, topic)
-  if not topic or call.is_local(topic) then return end
+  if not topic or check.is_local(topic) then return end
   local kafka = require "sediment.kafka.core"
   local store, until_ms = kafka.store_of(topic), kafka.monotonic_ms() + PATIENCE_MS
   local partition, offset = require("sediment.kafka.objects").in_time(

@@ -5,7 +5,6 @@
 local core = require "sediment.core"
 local check = require "sediment.base.check"
 local policies = require "sediment.command.policies"
-local call = require "sediment.admin.call"
 local queue_holds = require "sediment.local.queue_holds"
 local queues = require "sediment.admin.queues"
 local text = require "sediment.command.text"
@@ -58,7 +57,7 @@ local function compare(topic, definition, options, store)
   end
   for _, config in ipairs(sorted(described)) do
     local new, old = definition.config[config], described[config]
-    if config == "retention.groups" and (new or reset) and call.is_local(store) then
+    if config == "retention.groups" and (new or reset) and check.is_local(store) then
       new = queue_holds.added(store, name, new or "") or new
     end
     if new ~= nil and new ~= old.value then
@@ -89,7 +88,7 @@ end
 
 -- Whether store:topic would do it, of a store here or on a cluster.
 local function would(store, ...)
-  if check.is_local_store(store) then return core.check_topic(store, ...) end
+  if check.is_local(store) then return core.check_topic(store, ...) end
   return errors.catch(require "sediment.kafka.topics".check, store, ...)
 end
 

@@ -1,6 +1,6 @@
 -- sediment queue
 local arguments = require "sediment.command.arguments"
-local call = require "sediment.admin.call"
+local check = require "sediment.base.check"
 local errors = require "sediment.base.errors"
 local group_status = require "sediment.admin.group_status"
 local json = require "sediment.command.json"
@@ -88,7 +88,7 @@ end
 ---@param given table
 function queue.execute(given)
   return stores.with(given, { readonly = not given.retry_dead }, function(store)
-    if not call.is_local(store) then return nil, NO_CLUSTER, "unsupported" end
+    if not check.is_local(store) then return nil, NO_CLUSTER, "unsupported" end
     local list = queues.list(store, given.topic, given.group)
     if not list[1] then
       errors.must(store:topic(given.topic))

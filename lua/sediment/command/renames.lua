@@ -109,7 +109,7 @@ end
 ---@param given table the command line
 function renames.check(store, script, given)
   if given.no_commit then return end
-  local is_local, group = check.is_local_store(store), given.group or script.group
+  local is_local, group = check.is_local(store), given.group or script.group
   if given.group or not script.is_named_by_file then
     return is_local and errors.catch(open_local, store, group) -- Its commits keep their record.
   end

@@ -99,7 +99,7 @@ local function host_of(self, given)
     if given.quiet or not next(replaced) then return end
     host.notify(("--from moved group '%s', replacing %s"):format(text.escaped(group), impact.commits(replaced)))
   end
-  if given.follow and self.store and not check.is_local_store(self.store) then
+  if given.follow and self.store and not check.is_local(self.store) then
     host.retry, host.sleep = Retry.new("job", host.notify), pause
     host.forget_appends = pending.forget_failures
     function host.will_retry(message) return not core.caught_signal() and host.retry:is_transient(message) end

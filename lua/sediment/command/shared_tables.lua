@@ -2,7 +2,7 @@
 -- `get` would otherwise keep serving the old values.
 local Scheduler = require "sediment.scheduler"
 local address = require "sediment.base.address"
-local call = require "sediment.admin.call"
+local check = require "sediment.base.check"
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
 local output = require "sediment.command.output"
@@ -22,7 +22,7 @@ local LOCKED_MS, RETRY_MS = 2000, 10
 ---@return any map
 ---@return sediment.topic? topic the local one that owns the file
 local function existing_map(store, name)
-  local find = call.is_local(store) and core.peek_topic
+  local find = check.is_local(store) and core.peek_topic
     or require("sediment.kafka.table.snapshots").find_stand_in
   local topic = find(store, name)
   local map = topic and core.map_open(topic)
@@ -77,7 +77,7 @@ end
 ---@param store sediment.store
 ---@param names string[]|"all" the topics
 function shared_tables.update(command, store, names)
-  local is_local = call.is_local(store)
+  local is_local = check.is_local(store)
   local life = (is_local and core or require "sediment.kafka.core").life(store)
   if life.closed or life.readonly then return end
   if names == "all" then

@@ -1,5 +1,5 @@
 -- Consumer groups whose commits are carried over with a topic.
-local call = require "sediment.admin.call"
+local check = require "sediment.base.check"
 local compare = require "sediment.copy.compare"
 local errors = require "sediment.base.errors"
 local numbers = require "sediment.base.numbers"
@@ -79,7 +79,7 @@ function groups.carry(names, source, target, partitions)
   for _, name in ipairs(names) do
     local list, message, code = errors.catch(carry_one, name, found[name], had[name], target, partitions)
     if not list then fail(code, "group '%s': %s", name, message) end
-    if call.is_local(target.store) and queues.list(source.store, source.name, name)[1] then
+    if check.is_local(target.store) and queues.list(source.store, source.name, name)[1] then
       queue_group.set_hold(target.store, target.topic, name, true)
     end
     carried[name] = list

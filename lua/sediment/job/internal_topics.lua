@@ -17,7 +17,7 @@ local function cluster() return require "sediment.kafka.internal_topics" end
 function internal_topics.open_job_topic(store)
   local topic = store:topic(job_topic.NAME)
   if topic then return topic end
-  local define = check.is_local_store(store) and tasks.define_topic or cluster().define
+  local define = check.is_local(store) and tasks.define_topic or cluster().define
   return must(define(store, job_topic.NAME, job_topic.CONFIG))
 end
 
@@ -27,7 +27,7 @@ end
 ---@param options? sediment.kv_options
 ---@return sediment.table?, string?, string?
 function internal_topics.kv(store, name, options)
-  if check.is_local_store(store) then return store:kv(name, options) end
+  if check.is_local(store) then return store:kv(name, options) end
   return cluster().kv(store, name, options)
 end
 

@@ -229,7 +229,7 @@ end
 
 --- Exempts from expiry what is committed for the group through this handle. A cluster's brokers apply their own rule.
 function offsets.make_permanent(store, group)
-  if not check.is_local_store(store) then return end
+  if not check.is_local(store) then return end
   local life = core.life(store)
   life.permanent_groups = life.permanent_groups or {}
   life.permanent_groups[group] = true

@@ -3,6 +3,7 @@ local lazy = require "sediment.base.lazy"
 
 local Scheduler = require "sediment.scheduler"
 local Schemas = lazy.require "sediment.registry.schemas"
+local check = require "sediment.base.check"
 local client = require "sediment.registry.client"
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
@@ -20,7 +21,7 @@ registry.cluster = nil
 ---@return boolean
 function registry.is_framed(bytes) return Schemas.id_of(bytes) ~= nil end
 
-local function is_cluster(store) return getmetatable(store).__name == "sediment.kafka.store" end
+local function is_cluster(store) return not check.is_local(store) end
 
 local function life_of(store)
   return (is_cluster(store) and registry.cluster or core).life(store)

@@ -184,7 +184,8 @@ function scenarios.tier(store, _, name)
   assert(store:close())
   local options = { options = { remote_storage_url = "file://" .. path .. "-tier" } }
   store = open(options)
-  local topic = assert(store:topic(name, { remote_storage_enable = true, local_retention_bytes = 0 }))
+  local topic =
+    assert(store:topic(name, { remote_storage_enable = true, local_retention_bytes = 0 }))
   for i = 1, 30 do topic:append(i, ("v"):rep(70000)) end
   assert(topic:roll() and store:maintain().failed == 0 and store:close())
   store = open(options)

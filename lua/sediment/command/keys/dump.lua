@@ -1,6 +1,7 @@
 -- sediment dump
 local arguments = require "sediment.command.arguments"
 local call = require "sediment.admin.call"
+local check = require "sediment.base.check"
 local core = require "sediment.core"
 local dict_topic = require "sediment.table.kv.dict_topic"
 local errors = require "sediment.base.errors"
@@ -86,7 +87,7 @@ function dump.execute(given)
     else
       key_format = nil
     end
-    if not call.is_local(store) then
+    if not check.is_local(store) then
       open_transactions.warn("sediment dump", (errors.must(store:topic(given.topic))))
     end
     local keys, entry = meter.run(given, function()
@@ -94,7 +95,8 @@ function dump.execute(given)
       if topic then naming.check_keyless(topic, value_format, given.at and given.at.time) end
       return load(store, query)
     end)
-    local local_topic = not given.value_format and call.is_local(store) and store:topic(given.topic)
+    local local_topic = not given.value_format and check.is_local(store)
+      and store:topic(given.topic)
     local may_warn = local_topic and dict_topic.is_marked(store, given.topic, local_topic)
     local now = given.at and given.at.time or core.wall_ms()
     for _, stored in ipairs(keys) do

@@ -1,7 +1,7 @@
 -- sediment get
 local Spellings = require "sediment.format.spellings"
 local arguments = require "sediment.command.arguments"
-local call = require "sediment.admin.call"
+local check = require "sediment.base.check"
 local core = require "sediment.core"
 local dict_topic = require "sediment.table.kv.dict_topic"
 local errors = require "sediment.base.errors"
@@ -114,7 +114,7 @@ function get.execute(given)
   return stores.with(given, { readonly = true }, function(store)
     local topic = errors.must(store:topic(given.topic))
     open_transactions.warn("sediment get", topic)
-    given.shows_dict = not given.value_format and call.is_local(store)
+    given.shows_dict = not given.value_format and check.is_local(store)
       and dict_topic.is_marked(store, given.topic, topic)
     return look_up(topic, given, formats.open(store, given))
   end)

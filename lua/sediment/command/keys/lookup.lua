@@ -5,6 +5,7 @@
 -- Writers may change the file while it is read. So its positions are noted first, and the log is
 -- replayed from there to one cut. That overrides whatever has changed, and gives one moment.
 local call = require "sediment.admin.call"
+local check = require "sediment.base.check"
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
 local same_log = require "sediment.table.update.same_log"
@@ -114,7 +115,7 @@ end
 ---@param f fun(self: sediment.lookup): any, any
 ---@return any, any
 local function with_table(topic, f)
-  local map = call.is_local(topic) and core.map_open(topic)
+  local map = check.is_local(topic) and core.map_open(topic)
   if not map then return nil end
   local result, second = errors.catch(function()
     local self = { topic = topic, log = core, map = map, places = {}, found = {}, bytes = 0 }

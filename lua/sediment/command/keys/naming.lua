@@ -1,6 +1,5 @@
 -- From a key on the command line to the stored keys, and hints for a key that was not found.
 local Spellings = require "sediment.format.spellings"
-local call = require "sediment.admin.call"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
@@ -47,7 +46,7 @@ end
 ---@return string?
 function naming.doubt(topic, seen)
   if seen.own.conflict or not seen.all.has_several then return seen.own.conflict end
-  local config = not call.is_local(topic) and errors.must(topic:config())
+  local config = not check.is_local(topic) and errors.must(topic:config())
   local has_purged = config and config["cleanup.policy"]:find "compact"
   for p = 0, config and -1 or errors.must(topic:partitions()) - 1 do
     local start, message, floor = core.bounds(topic, p)

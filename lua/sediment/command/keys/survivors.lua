@@ -1,6 +1,6 @@
 -- Reads the state of a topic with many deleted keys. A state table holds each key until it reaches
 -- the tombstone; this finds the surviving keys in a temporary file first, and then their values.
-local call = require "sediment.admin.call"
+local check = require "sediment.base.check"
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
 local history = require "sediment.table.memory.history"
@@ -88,7 +88,7 @@ function survivors.read(store, query)
     text.complain("sediment dump", warning:format(message))
   end
   if winners and query.at then
-    local log = call.is_local(store) and core or require("sediment.kafka.table").log
+    local log = check.is_local(store) and core or require("sediment.kafka.table").log
     local source = { log = log, topic = topic, name = query.topic }
     history.verify(source, must(topic:partitions()), query.at.time, log.now(store))
   end

@@ -1,7 +1,7 @@
 -- sediment report
 local arguments = require "sediment.command.arguments"
-local call = require "sediment.admin.call"
 local capacity = require "sediment.admin.capacity"
+local check = require "sediment.base.check"
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
 local group_status = require "sediment.admin.group_status"
@@ -56,7 +56,7 @@ end
 ---@param advance function
 ---@return table plan with a config, an explanation and positions for each topic
 local function gather(store, advance)
-  if not call.is_local(store) then
+  if not check.is_local(store) then
     errors.fail("unsupported", "a Kafka cluster does not report its segments; try `sediment plan`")
   end
   local plan, positions = capacity.plan(store)

@@ -1,5 +1,5 @@
 -- Appends the records of `produce` and counts them. On a cluster they are sent asynchronously.
-local call = require "sediment.admin.call"
+local check = require "sediment.base.check"
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
 local formats = require "sediment.command.formats"
@@ -47,8 +47,8 @@ function Sink.new(store, topic, given)
     store = store,
     topic = topic,
     config = config,
-    is_synchronous = call.is_local(store),
-    is_local = call.is_local(store) and not (given.key_format or given.value_format),
+    is_synchronous = check.is_local(store),
+    is_local = check.is_local(store) and not (given.key_format or given.value_format),
     given = given,
     -- A JSON escape takes six bytes.
     row_limit = math.min(2 ^ 29, math.max(2 ^ 24, 6 * config["max.message.bytes"])),

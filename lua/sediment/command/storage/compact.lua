@@ -1,6 +1,6 @@
 -- sediment compact
 local arguments = require "sediment.command.arguments"
-local call = require "sediment.admin.call"
+local check = require "sediment.base.check"
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
 local json = require "sediment.command.json"
@@ -58,7 +58,7 @@ function compact.execute(given)
     local topic = must(store:topic(given.topic))
     local config = must(topic:config())
     -- These calls fail with the reason, before anything is rolled.
-    if not call.is_local(topic) or not config["cleanup.policy"]:find "compact" then
+    if not check.is_local(topic) or not config["cleanup.policy"]:find "compact" then
       must(topic:compact())
     end
     local r = meter.run(given, function(advance) return run(topic, given.roll, advance) end)

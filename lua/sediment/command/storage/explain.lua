@@ -1,6 +1,6 @@
 -- sediment explain
 local arguments = require "sediment.command.arguments"
-local call = require "sediment.admin.call"
+local check = require "sediment.base.check"
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
 local json = require "sediment.command.json"
@@ -149,7 +149,7 @@ function explain.execute(given)
     local result = meter.run(given, function(advance)
       local options =
         { key = given.key, set = given.set, partition = given.partition, on_progress = advance }
-      return not call.is_local(store) and on_cluster(store, topic, given, set)
+      return not check.is_local(store) and on_cluster(store, topic, given, set)
         or must(topic:explain(options))
     end)
     if given.json then

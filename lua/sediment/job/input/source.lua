@@ -69,7 +69,7 @@ end
 --- Of topics of a store; `options` are those of store:consumer. A job's `host` can end the wait for a group.
 function source.of_store(store, options, host)
   local self = setmetatable({ topics = {}, ends = {}, unfinished = {}, buffer = core.buffer(), group = options.group }, Stored)
-  self.is_local = check.is_local_store(store)
+  self.is_local = check.is_local(store)
   for _, name in ipairs(options.topics) do self.topics[name] = must(store:topic(name)) end
   self.consumer = join(store, options, host)
   self.consumer.backend:read_into(self.buffer)
@@ -245,7 +245,7 @@ end
 --- Of one partition of a topic.
 function source.of_topic_partition(store, name, p, options)
   local self = bare(must(store:topic(name)), p, name, p, options)
-  if check.is_local_store(store) then return self end
+  if check.is_local(store) then return self end
   self = source.of_store(store, { topics = { name }, isolation = options.isolation, on_corrupt = options.on_corrupt })
   each(self, function(_, other)
     if other ~= p then self:pause(name, other, true) end

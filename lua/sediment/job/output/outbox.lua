@@ -92,7 +92,7 @@ end
 ---@param store sediment.store
 ---@return sediment.job.outbox
 function Outbox.new(store)
-  local is_local = check.is_local_store(store)
+  local is_local = check.is_local(store)
   return setmetatable({
     store = store, is_local = is_local, now = clock_of(store, is_local), targets = {},
     writes = {}, length = 0, bytes = 0, conditions = {}, callback_writes = {}, undone = 0,
