@@ -1,4 +1,4 @@
--- From the keys that topic:erase is given to the stored keys. Failures are raised as error objects.
+-- From the keys that topic:erase is given to the stored keys.
 local call = require "sediment.admin.call"
 local check = require "sediment.base.check"
 local errors = require "sediment.base.errors"

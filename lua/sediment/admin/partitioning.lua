@@ -1,5 +1,5 @@
 -- Recognizes the partitioner that wrote a topic from a sample of its keys, and gives it to the
--- topic's copy. Failures are raised as error objects.
+-- topic's copy.
 local check = require "sediment.base.check"
 local errors = require "sediment.base.errors"
 local partitioner = require "sediment.topic.partitioner"

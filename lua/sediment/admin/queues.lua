@@ -1,5 +1,4 @@
 -- The queues of a local store, for monitoring and for the commands that affect them.
--- Failures are raised as error objects.
 local Reader = require "sediment.queue.state.reader"
 local Scheduler = require "sediment.scheduler"
 local State = require "sediment.queue.state"

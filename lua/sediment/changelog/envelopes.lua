@@ -1,5 +1,5 @@
 -- Takes the payload of a Kafka Connect record out of its envelope or its registry framing, with its
--- compiled schema. Failures are raised as error objects.
+-- compiled schema.
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
 local registry = require "sediment.registry"

@@ -1,5 +1,5 @@
 -- Notices what a record's key says about its topic: that a row's events may be in several
--- partitions, or that the primary key has changed. Failures are raised as error objects.
+-- partitions, or that the primary key has changed.
 local core = require "sediment.core"
 local partitioner = require "sediment.topic.partitioner"
 local text = require "sediment.changelog.text"

@@ -1,5 +1,5 @@
 -- Reads the keys and values that Debezium writes: events or flattened rows, with or without a
--- schema, as JSON or in registry framing. Failures are raised as error objects.
+-- schema, as JSON or in registry framing.
 local Envelopes = require "sediment.changelog.envelopes"
 local Placeholders = require "sediment.changelog.placeholders"
 local core = require "sediment.core"

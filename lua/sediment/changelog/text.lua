@@ -1,5 +1,5 @@
 -- JSON as text, so that numbers keep their digits and members their order. Input has been checked
--- by the scanner. Failures are raised as error objects.
+-- by the scanner.
 local core = require "sediment.core"
 local quote = require "sediment.serde.json.quote"
 

@@ -1,5 +1,5 @@
 -- Converts the logical types of Kafka Connect and Debezium within JSON text, as docs/changelogs.md
--- lists them. Failures are raised as error objects.
+-- lists them.
 local core = require "sediment.core"
 local text = require "sediment.changelog.text"
 

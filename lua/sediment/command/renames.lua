@@ -1,6 +1,5 @@
 -- A script without a group is named after its file, so a rename would make it a new job that reads
 -- its input again. Each run records its file and its text, by which a first run recognizes that.
--- Failures are raised as error objects.
 local check = require "sediment.base.check"
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"

@@ -57,8 +57,8 @@ local function settings_of(given, configs)
     source_options = { background = false }, target_options = { background = given.follow == true },
   })
   if not ok then
-    return nil, (tostring(settings):match "%((.*)%)$"
-      or settings):gsub("^dead_letter", "--dead-letter")
+    local problem = tostring(settings):match "%((.*)%)$" or settings
+    return nil, problem:gsub("^dead_letter", "--dead-letter")
   end
   for _, role in ipairs { "source", "target" } do
     settings[role].open = configs[role] and configs[role].open

@@ -44,10 +44,10 @@ end
 
 local function unlimited() return "forever" end
 
---- `rule(value, topic)` returns the target's value,
-  or nil for its default. `mirror` replaces it for
---- a mirror. With `saved`, the source's saved default counts as its own value, because the target
---- could otherwise delete at another time. So does a broker's default that is longer than `usual`.
+--- `rule(value, topic)` returns the target's value, or nil for its default. `mirror` replaces it
+--- for a mirror. With `saved`, the source's saved default counts as its own value, because the
+--- target could otherwise delete at another time. So does a broker's default that is longer than
+--- `usual`.
 ---@type table<string, { rule: function, mirror: function?, saved: boolean?, usual: integer? }>
 inheritance.CONFIGS = {
   ["cleanup.policy"] = {
