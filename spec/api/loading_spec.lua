@@ -137,7 +137,7 @@ describe("loading", function()
         seen[name] = true
         return search(name)
       end
-    ]] .. REQUIRE .. 'print(seen["sediment.job.window.set"])'))
+    ]] .. REQUIRE .. 'print(seen["sediment.job.window.closing"])'))
   end)
 
   it("is not interrupted by a finalizer or a time limit", function()

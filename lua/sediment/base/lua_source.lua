@@ -11,7 +11,8 @@ function lua_source.literal_end(source, at)
   if level then return (select(2, source:find("]" .. level .. "]", at, true))) end
   if comment then return source:find("[\r\n]", at) or #source end
   local quote = source:match("^['\"]", at)
-  while quote do
+  if not quote then return nil end
+  while true do
     at = assert(source:find("[\\" .. quote .. "]", at + 1))
     if source:sub(at, at) == quote then return at end
     at = at + 1

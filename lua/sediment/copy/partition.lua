@@ -4,7 +4,7 @@ local crash_points = require "sediment.base.crash_points"
 local batches = require "sediment.copy.batches"
 local deletions = require "sediment.copy.missed_deletions"
 local errors = require "sediment.base.errors"
-local expired = require "sediment.copy.target_expiries"
+local target_expiries = require "sediment.copy.target_expiries"
 local source_check = require "sediment.copy.source_check"
 local Journal = require "sediment.copy.journal"
 local reader = require "sediment.copy.reader"
@@ -77,8 +77,8 @@ end
 -- when the power was lost, so the last record tells; unless retention has let go of all of them.
 local function arrived(self, log_end)
   local s = self.state
-  if log_end > s.at and expired.are_possible(self) then
-    local n, tombstones = expired.count_arrived(self, log_end)
+  if log_end > s.at and target_expiries.are_possible(self) then
+    local n, tombstones = target_expiries.count_arrived(self, log_end)
     -- Tombstones that were purged since have left only their offsets.
     s.deleted = s.deleted + math.max(tombstones, self.target:may_compact(self.p) and log_end - s.at - n or 0)
     return n
@@ -355,7 +355,7 @@ end
 local function copy_chunk(self, chunk)
   if self.before_write then must(self.before_write(buffer)) end
   local has_key_expiry = self.config["key.expiry"] or self.source_config and self.source_config["key.expiry"]
-  self.expects_unmarked = self.expects_unmarked or expired.expect_unmarked(self.source, self.target, self.p, buffer, has_key_expiry)
+  self.expects_unmarked = self.expects_unmarked or target_expiries.expect_unmarked(self.source, self.target, self.p, buffer, has_key_expiry)
   local s = self.state
   s.runs = chunk.runs
   reader.choose_codec(buffer, self.source_config, self.source.is_cluster)

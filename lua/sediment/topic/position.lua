@@ -27,7 +27,7 @@ local MOST_FINGERPRINTS = 5 -- The first record, the last one, and three between
 ---@field may_have_gaps? boolean an offset may have lost its record, as by compaction
 ---@field digest_at fun(offset: integer): string? nil if there is no record
 ---@field purge_floor? integer a cluster has none
----@field may_have_purged? fun(position: sediment.position): boolean? stands in for the purge floor
+---@field may_have_purged? fun(position: sediment.position): boolean? what no purge floor shows
 
 ---@alias sediment.position.verdict
 ---| "same" # the topic id or the last record shows that it is the same log
@@ -172,8 +172,10 @@ local function may_share_prefix(at, log)
 end
 
 local function may_have_missed(at, log)
-  if not log.purge_floor then return log.may_have_purged ~= nil and log.may_have_purged(at) end
-  return position.is_purged(position.first_unchecked(at), log.start, log.log_end, log.purge_floor)
+  -- The reader keeps what it has read below the log start, so the tombstones there count too.
+  local floor = log.purge_floor or -1
+  if position.is_purged(position.first_unchecked(at), 0, log.log_end, floor) then return true end
+  return log.may_have_purged ~= nil and log.may_have_purged(at)
 end
 
 --- Compares a position with a partition. It reads at most `most` fingerprints, the latest first,

@@ -41,8 +41,9 @@ function Replay:add(input, commit, offset, saved)
   if self.commit and self.commit.token ~= commit.token then self.is_mixed = true end
   self.commit = commit
   if commit.altered and commit.flushed then self.doubt = ALTERED end
-  if offset > input.log_end then return end
-  if not saved and commit.first and first < offset then
+  if offset > input.log_end then return end -- The log was truncated, and has nothing to replay.
+  local has_state = commit.first ~= nil
+  if not saved and has_state and first < offset then
     self.doubt = partitions.loss(input, first, run.script.rebuild == false) or self.doubt
   end
   if not saved and first > at.offset then
@@ -104,7 +105,7 @@ end
 function Replay:objection(is_empty)
   local commit, state = assert(self.commit), self.checkpoint:fingerprint()
   if state == commit.state then return nil end
-  if is_empty and not commit.first then return nil end
+  if is_empty and not commit.first then return nil end -- The script keeps no state.
   if self.doubt then return DIFFERS .. ": " .. self.doubt end
   if not self:is_comparable() then return nil end
   return DIFFERS .. ": " .. (commit.pruned and ERASED or CAUSES)

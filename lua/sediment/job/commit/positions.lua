@@ -24,7 +24,7 @@ local CAUGHT_UP_S = 1200
 ---@field retired table<string, true> the topics that the script no longer reads
 ---@field inputs sediment.job.partition[] as they were when the run began
 ---@field backlog integer the first of those that is yet to be read up to its `log_end`
----@field began integer that time, in Unix seconds
+---@field began integer when the run began, in Unix seconds
 ---@field caught_up integer every record appended before this time has been read
 ---@field saved_caught_up? integer the same as it was last saved
 ---@field needs_caught_up boolean only that time tells the next run whether it has missed deletions
@@ -55,17 +55,19 @@ end
 
 --- Returns why a run cannot resume from them, or nil.
 ---@param saved sediment.job.saved
----@return string?
+---@return string? reason, sediment.position.verdict? verdict
 function Positions:obstacle(saved)
   local age_ms = (self.began - saved.caught_up) * 1000
   for i, input in ipairs(self.inputs) do
     local at = find(saved.positions, input)
-    local reason = at and partitions.obstacle(input, at, age_ms)
-    if reason then return reason end
+    if at then
+      local reason, verdict = partitions.obstacle(input, at, age_ms)
+      if reason then return reason, verdict end
+    end
     local following = self.inputs[i + 1]
     local is_last = not following or following.topic ~= input.topic
     if at and is_last and saved.positions[input.topic][input.partition + 1] then
-      return ("topic '%s' was recreated with fewer partitions"):format(input.topic)
+      return ("topic '%s' was recreated with fewer partitions"):format(input.topic), "replaced"
     end
   end
 end
@@ -160,7 +162,7 @@ function Positions:resume(saved)
   self.incomplete_log, self.needs_caught_up = before.incomplete_log, false
   self.by_topic, self.moved, self.retired, self.read_to, self.backlog = {}, {}, {}, {}, 1
   for _, input in ipairs(self.inputs) do
-    if input.is_overdue and input.may_have_gaps then self.needs_caught_up = true end
+    if run.is_cluster and input.may_have_gaps then self.needs_caught_up = true end
     seek(self, input, before.positions)
   end
   if run.is_cluster then self.recreation = RecreationCheck.new(run.source.topics, self.by_topic) end

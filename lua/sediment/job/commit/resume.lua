@@ -74,7 +74,9 @@ end
 
 local function lacks_commits(job, topic)
   local commits = job.commits[topic] or NONE
-  for p = 0, (tonumber(job.record.inputs[topic]) or 0) - 1 do
+  local count = tonumber(job.record.inputs[topic])
+  if not count then return false end
+  for p = 0, count - 1 do
     if not commits[p] then return true end
   end
   return false
@@ -115,20 +117,27 @@ local function change_of_script(job)
   if not job.record.newest.serial then return change_from_checkpoint(job) end
 end
 
+-- A consumer interrupts a run for tombstones that it has missed while reading.
+local function obstacle(run, saved)
+  local reason, verdict = run.positions:obstacle(saved)
+  if reason then return reason, verdict end
+  if run.interruption then return run.interruption, "missed" end
+end
+
 -- ---- the decision ----
 
-local function keep_tables(run, saved, reason, has_lost_offsets)
+local function keep_tables(run, saved, reason, verdict, has_lost_offsets)
   saved.incomplete_log = has_lost_offsets or run.positions:loss(saved) ~= nil
-  if has_lost_offsets or reason:find "recreated" then run.notify(REREAD) end
+  if has_lost_offsets or partitions.is_other_log(verdict) then run.notify(REREAD) end
   run.positions:adapt(saved)
   return saved, reason
 end
 
-local function start_again(run, saved, reason)
+local function start_again(run, saved, reason, verdict)
   local loss = run.positions:loss(saved)
   if not run.script.on_reset then
     -- Windows ignore tombstones, and a compacted log cannot rebuild their totals.
-    local can_rebuild = reason:find "resync" ~= nil and not (loss or run.windows)
+    local can_rebuild = verdict == "missed" and not (loss or run.windows)
     stop.with_tables(reason .. ", and it has no on_reset", can_rebuild)
   end
   if loss and reason ~= NEW_SCHEMA then
@@ -164,11 +173,11 @@ return function(job)
   -- An operator who has moved every partition has chosen to continue with the tables as they are.
   local is_all_moved = is_moved and not job.record.newest.token
   if is_all_moved then saved.own = {} end
-  local reason = lost
+  local reason, verdict = lost, nil
   if not (reason or is_all_moved) then reason = change_of_script(job) end
-  reason = reason or run.positions:obstacle(saved) or run.interruption
+  if not reason then reason, verdict = obstacle(run, saved) end
   if not reason then return saved end
-  if run.options.keep_state then return keep_tables(run, saved, reason, lost ~= nil) end
+  if run.options.keep_state then return keep_tables(run, saved, reason, verdict, lost ~= nil) end
   if lost then stop.with_tables(lost) end
-  return start_again(run, saved, reason)
+  return start_again(run, saved, reason, verdict)
 end

@@ -8,13 +8,13 @@ local job_commit = require "sediment.metadata.job_commit"
 local partitions = require "sediment.job.input.partitions"
 local position = require "sediment.topic.position"
 local resume = require "sediment.job.commit.resume"
+local size_limits = require "sediment.job.commit.size_limits"
 local transient = require "sediment.base.transient"
 local waits = require "sediment.local.waits"
 
 local must = errors.must
 
 local INTERVAL_MS = 100 -- Each commit syncs, and coalescing gains from larger ones.
-local FULL = 1024 * 1024 -- The writes take about five times as much memory.
 local PATIENCE_MS = 10000
 local RENEW_MS = 15000 -- A broker expires the offset of each partition on its own.
 local HIDDEN = "an open transaction in topic '%s' may hide the job's last commit; run it again " ..
@@ -60,7 +60,7 @@ function TableJob.new(run)
     if run.is_cluster then await_own_commits(self, tbl) end
     if not (tbl.kv or tbl.time) then self.lookups[tbl] = true end
   end
-  if run.script.commit_every then run.output:set_full(FULL) end
+  if run.script.commit_every then run.output:set_full(size_limits.TABLE_JOB) end
   return self
 end
 

@@ -1,6 +1,7 @@
 -- The mark by which a job recognizes a topic that has some of its state. In a local store, that is
 -- the topic's id. On a cluster, it also has a lower bound of the topic's length, and the position
 -- at the end of its longest partition.
+local check = require "sediment.base.check"
 local ends = require "sediment.job.input.ends"
 local old_encodings = require "sediment.job.commit.old_encodings"
 local partitions = require "sediment.job.input.partitions"
@@ -79,7 +80,7 @@ end
 function topic_marks.update(topic, old_text, count_added, trusts_id)
   local old, id = old_text and decode(old_text), partitions.topic_id(topic)
   local has_same_id = old ~= nil and id ~= nil and old.at.topic_id == id
-  if ends.is_local(topic) then
+  if check.is_local(topic) then
     return encode { length = 0, partition = 0, at = { offset = 0, topic_id = id } }, has_same_id
   end
   if has_same_id and trusts_id then return old_text --[[@as string]], true end

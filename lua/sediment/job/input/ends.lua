@@ -1,4 +1,5 @@
 -- Where a job's inputs end at one moment, and whether it has got there.
+local check = require "sediment.base.check"
 local errors = require "sediment.base.errors"
 
 local must = errors.must
@@ -9,10 +10,6 @@ local ends = {}
 
 local NONE = {}
 
----@param topic sediment.topic
----@return boolean
-function ends.is_local(topic) return getmetatable(topic).__name ~= "sediment.kafka.topic" end
-
 --- A cluster is asked for all partitions at once.
 ---@param topic sediment.topic
 ---@param count? integer of partitions, if it is known
@@ -20,7 +17,7 @@ function ends.is_local(topic) return getmetatable(topic).__name ~= "sediment.kaf
 function ends.of_topic(topic, count)
   local by_partition = {}
   count = count or must(topic:partitions())
-  if ends.is_local(topic) then
+  if check.is_local(topic) then
     for p = 0, count - 1 do by_partition[p] = must(topic:latest(p)) end
     return by_partition
   end

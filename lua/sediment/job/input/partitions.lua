@@ -1,7 +1,7 @@
 -- Describes the partitions that a job reads, and says why a saved position in one is not valid.
 local bytes = require "sediment.base.bytes"
+local check = require "sediment.base.check"
 local core = require "sediment.core"
-local ends = require "sediment.job.input.ends"
 local errors = require "sediment.base.errors"
 local position = require "sediment.topic.position"
 
@@ -10,6 +10,7 @@ local must = errors.must
 local partitions = { RECREATED = "topic '%s' was deleted and recreated" }
 
 local LOG_START = -1 -- as a time
+local MISSED = "resync: %s may have lost unread deletions from offset %.0f on"
 
 local function kafka_core() return require "sediment.kafka.core" end
 
@@ -44,7 +45,7 @@ end
 ---@param topic sediment.topic
 ---@return string?
 function partitions.topic_id(topic)
-  if ends.is_local(topic) then return bytes.hex(core.topic_id(topic)) end
+  if check.is_local(topic) then return bytes.hex(core.topic_id(topic)) end
   local id = must(kafka_core().topic_id(topic))
   return id and bytes.hex(id) or nil
 end
@@ -80,7 +81,7 @@ end
 ---@param p integer
 ---@return sediment.job.log
 function partitions.log_of(topic, p)
-  if ends.is_local(topic) then
+  if check.is_local(topic) then
     return new_log(topic, p, must(topic:earliest(p)), must(topic:latest(p)))
   end
   local start, log_end, code = kafka_core().bounds(topic, p)
@@ -164,9 +165,16 @@ end
 
 -- ---- checking ----
 
----@param verdict sediment.position.verdict
+---@param verdict? sediment.position.verdict
 ---@return boolean
 function partitions.is_other_log(verdict) return verdict == "replaced" or verdict == "rewound" end
+
+local function why_replaced(input, at)
+  if position.is_other_topic(at.topic_id, input.topic_id) then
+    return partitions.RECREATED:format(input.topic)
+  end
+  return input.name .. " was truncated or recreated"
+end
 
 --- Returns why a position belongs to another log, or nil if it is in this one.
 ---@param input sediment.job.partition
@@ -174,9 +182,7 @@ function partitions.is_other_log(verdict) return verdict == "replaced" or verdic
 ---@return string?
 function partitions.replaced(input, at)
   if not partitions.is_other_log(position.check(at, input)) then return nil end
-  local has_new_id = at.topic_id and input.topic_id and at.topic_id ~= input.topic_id
-  if has_new_id then return partitions.RECREATED:format(input.topic) end
-  return input.name .. " was truncated or recreated"
+  return why_replaced(input, at)
 end
 
 --- Whether a log with another id has the last record that was read, as after a migration.
@@ -224,31 +230,35 @@ function partitions.floor_to_save(at)
   if at.floor and at.floor >= at.offset then return at.floor end
 end
 
-local function may_have_missed(input, at, age_ms)
-  if partitions.is_purged(input, at) then return true end
+-- Without a purge floor, only the gaps and the time can show it.
+local function may_have_purged(input, at, age_ms)
   if not input.may_have_gaps then return false end
   if at.offset < input.start then return true end
   return input.is_overdue and input.is_overdue(age_ms) and has_gaps(input, at.offset)
 end
 
---- Returns why tombstones from a position on may be gone, or nil if none is.
+--- Returns why a run cannot resume at a position, and the verdict; or nil if it can.
 ---@param input sediment.job.partition
 ---@param at sediment.position
 ---@param age_ms number the time since the run was last at the end of the log
----@return string?
-function partitions.missed(input, at, age_ms)
-  if not may_have_missed(input, at, age_ms) then return nil end
-  return ("resync: %s may have lost unread deletions from offset %.0f on"):format(
-    input.name, at.offset)
+---@return string? reason, sediment.position.verdict? verdict
+function partitions.obstacle(input, at, age_ms)
+  local log = check.copy_with(input, "purge_floor", input.floor)
+  function log.may_have_purged() return may_have_purged(input, at, age_ms) end
+  local verdict = position.check(at, log)
+  if partitions.is_other_log(verdict) then return why_replaced(input, at), verdict end
+  if verdict ~= "missed" then return nil end
+  return MISSED:format(input.name, at.offset), verdict
 end
 
---- Returns why a run cannot resume at a position, or nil if it can.
+--- Returns why tombstones from a position on may be gone, or nil if none is.
 ---@param input sediment.job.partition
 ---@param at sediment.position
 ---@param age_ms number
 ---@return string?
-function partitions.obstacle(input, at, age_ms)
-  return partitions.replaced(input, at) or partitions.missed(input, at, age_ms)
+function partitions.missed(input, at, age_ms)
+  local reason, verdict = partitions.obstacle(input, at, age_ms)
+  return verdict == "missed" and reason or nil
 end
 
 return partitions

@@ -49,7 +49,7 @@ function RecreationCheck:note_move(name) self.topics[name].is_due = true end
 
 local function is_recreated(topic)
   local id = topic.id and partitions.topic_id(topic.handle)
-  if id then return id ~= topic.id end
+  if id then return position.is_other_topic(topic.id, id) end
   if not topic.checked then return false end
   local fingerprint = topic.checked.fingerprint
   local at = { offset = fingerprint.offset + 1, fingerprints = { fingerprint } }

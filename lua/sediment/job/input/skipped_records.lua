@@ -85,7 +85,9 @@ end
 --- commit reports that.
 function SkippedRecords:check_positions()
   local source = self.run.source
-  for topic, offsets in pairs(errors.catch(source.moved, source) or {}) do
+  local moved = errors.catch(source.moved, source)
+  if not moved then return end
+  for topic, offsets in pairs(moved) do
     local expected = self.expected[topic] or {}
     for p, offset in pairs(offsets) do
       if offset ~= expected[p] then observe(self, topic, p, offset, offset) end

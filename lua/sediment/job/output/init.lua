@@ -2,7 +2,7 @@
 -- store.lua, and one transaction sends that with the job's positions.
 local Outbox = require "sediment.job.output.outbox"
 local StateTopics = require "sediment.job.commit.state_topics"
-local Windows = require "sediment.job.window.set"
+local Windows = require "sediment.job.window.closing"
 local coalescing = require "sediment.job.output.coalescing"
 local conditions = require "sediment.job.output.conditions"
 local disk = require "sediment.job.disk"
@@ -11,13 +11,12 @@ local history = require "sediment.job.output.history"
 local job_commit = require "sediment.metadata.job_commit"
 local new_store = require "sediment.job.output.store"
 local output_warnings = require "sediment.job.output.warnings"
+local size_limits = require "sediment.job.commit.size_limits"
 local stop = require "sediment.job.commit.stop"
 local unchecked_errors = require "sediment.job.output.unchecked_errors"
 
 local must = errors.must
 
--- A checkpoint saves the whole state, so a run first tries to fill its transactions.
-local FULL = 12 * 1024 * 1024
 local TABLE_FAILURES = { script = true, unknown_topic = true, conflict = true, stale = true }
 local RESTORE_STORE = "restore the store from a backup\n" ..
   "    --keep-state     continues with what the topic holds now"
@@ -52,7 +51,8 @@ function Output.new(run)
   local self = setmetatable({
     run = run, outbox = outbox, state_topics = StateTopics.new(outbox, run.now),
     windows = Windows.new(run, outbox), unfenced = run.is_cluster and {} or nil,
-    length = 0, bytes = 0, stopped = false, full = FULL, least_full = Outbox.FULL,
+    length = 0, bytes = 0, stopped = false,
+    full = size_limits.USUAL, least_full = size_limits.LEAST,
   }, Output)
   self.store, self.warn = new_store(outbox, self.state_topics, self.windows),
     output_warnings.new(self)

@@ -10,6 +10,7 @@ local deadlines = require "sediment.table.rules.deadlines"
 local deep_copy = require "sediment.base.deep_copy"
 local errors = require "sediment.base.errors"
 local callback_writes = require "sediment.job.output.callback_writes"
+local size_limits = require "sediment.job.commit.size_limits"
 local small_integers = require "sediment.table.values.small_integers"
 local transaction = require "sediment.transaction"
 local transient = require "sediment.base.transient"
@@ -81,7 +82,7 @@ local ENTANGLED = "on_change has used a key of table %s after a write that was t
 ---@field on_table? fun(tbl: table) is called with each table that the script opens
 ---@field on_overflow fun() is called before a write fails to fit
 ---@field on_full? fun() makes room instead of failing
-local Outbox = { FULL = 4 * MIB }
+local Outbox = {}
 Outbox.__index = Outbox
 
 local function clock_of(store, is_local)
@@ -281,7 +282,7 @@ end
 ---@return integer length, integer bytes, function? on_full
 function Outbox:savepoint()
   local on_full = self.on_full
-  if on_full and self.bytes >= Outbox.FULL then on_full() end
+  if on_full and self.bytes >= size_limits.LEAST then on_full() end
   self.on_full, self.may_edit = nil, false
   return self.length, self.bytes, on_full
 end

@@ -68,7 +68,8 @@ end
 function layout.decode_counts(text)
   local counts, next_word = {}, (text or ""):gmatch "%S+"
   for _, name in ipairs(COUNTS) do
-    counts[name] = not text and 0 or tonumber(next_word() or "")
+    counts[name] = 0
+    if text then counts[name] = tonumber(next_word() or "") end
     require_that(counts[name])
   end
   for _, name in ipairs(LATER_COUNTS) do counts[name] = tonumber(next_word() or "") or 0 end

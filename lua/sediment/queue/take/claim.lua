@@ -3,6 +3,7 @@
 local backlog = require "sediment.queue.take.backlog"
 local dead_letters = require "sediment.queue.dead_letters"
 local layout = require "sediment.queue.state.layout"
+local suspects = require "sediment.queue.suspects"
 
 local LEASE_EXPIRED = "the lease of attempt %d expired; its worker has crashed or was too slow"
 local ENTRY_BYTES = 100 -- Each entry also costs its key.
@@ -82,12 +83,6 @@ local function can_join(claim, records, attempts, kind)
   return #claim.records + #records <= claim.max
 end
 
--- After two crashes in a row, or one before the last attempt, it is a task of its own.
-local function is_suspect_task(claim, attempts, kind)
-  if kind == layout.LEASED_AGAIN then return true end
-  return kind == layout.LEASED and attempts + 1 >= claim.options.attempts
-end
-
 -- Returns false if the claim takes no more entries.
 local function take_entry(edit, claim, request, key, due, text)
   local restored = restored_key(key, edit.now)
@@ -107,7 +102,7 @@ local function take_entry(edit, claim, request, key, due, text)
     return true
   end
 
-  local is_suspect = is_suspect_task(claim, attempts, kind)
+  local is_suspect = suspects.is_suspect(attempts, kind, claim.options)
   if claim.records[1] and is_suspect then return false end
   if claim.records[1] and not can_join(claim, records, attempts, kind) then return false end
   if is_suspect and not request.takes_suspect then

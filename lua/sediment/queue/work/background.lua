@@ -5,7 +5,7 @@ local attempt = require "sediment.queue.work.attempt"
 local core = require "sediment.core"
 local failure_text = require "sediment.queue.failure_text"
 local lease = require "sediment.queue.lease"
-local suspect_lock = require "sediment.queue.work.suspect_lock"
+local suspects = require "sediment.queue.suspects"
 local take = require "sediment.queue.take"
 
 local SLICE_MS = 4
@@ -90,7 +90,7 @@ local function run_task(work, task)
 end
 
 local function may_take_more(work)
-  if work:is_over() or suspect_lock.owner() then return false end
+  if work:is_over() or suspects.owner() then return false end
   return not work.outage.retry.message or core.monotonic_ms() >= work.paused_ms
 end
 
@@ -99,7 +99,7 @@ local function run_tasks(work, runner)
   local began_ms = core.monotonic_ms()
   local resumed_ms = began_ms
   while runner.task and run_task(work, runner.task) do
-    if core.monotonic_ms() - resumed_ms >= SLICE_MS / suspect_lock.busy then
+    if core.monotonic_ms() - resumed_ms >= SLICE_MS / suspects.busy then
       work.scheduler:sleep(1)
       resumed_ms = core.monotonic_ms()
     end
@@ -110,8 +110,8 @@ local function run_tasks(work, runner)
 end
 
 local function end_runner(work, is_suspect)
-  suspect_lock.leave(work)
-  if is_suspect then suspect_lock.unlock(work, true) end
+  suspects.leave(work)
+  if is_suspect then suspects.unlock(work, true) end
   work.runners, work.ended = work.runners - 1, work.ended + 1
   work.scheduler:notify()
 end
@@ -128,10 +128,10 @@ local function start_runner(work, task)
   local own = task.lease
   work.tasks[task], work.runners = true, work.runners + 1
   if own.is_suspect then
-    suspect_lock.begin_suspect()
+    suspects.begin_suspect()
     work.state:warn(ALONE:format(work.state.topic_name, own.partition, own.offset))
   end
-  suspect_lock.unlock(work)
+  suspects.unlock(work)
   if work.scheduler:spawn(run, { work = work, task = task }) then return end
   end_runner(work, own.is_suspect)
   pause_tasks(work, "the scheduler cannot start a worker")
@@ -144,9 +144,9 @@ end
 local function take_one(work, takes_suspect)
   local request =
     { max = work.max, takes_suspect = takes_suspect, prefers_new = work.outage:prefers_new() }
-  suspect_lock.enter()
+  suspects.enter()
   local ok, task, claim, code = pcall(take.once, work.state, work.options, request)
-  if not (ok and task) then suspect_lock.leave(work) end
+  if not (ok and task) then suspects.leave(work) end
   if not ok then error(task, 0) end
   return task, claim, code
 end
@@ -156,19 +156,19 @@ local function await_change(work, timeout_ms)
 end
 
 local function dispatch_once(work)
-  work.seen = work.ended + suspect_lock.changes
+  work.seen = work.ended + suspects.changes
   local timeout_ms = renew(work)
   local paused_ms = work.paused_ms - core.monotonic_ms()
   if work:is_over() then return end
   if paused_ms > 0 then
-    suspect_lock.unlock(work)
+    suspects.unlock(work)
     return await_change(work, math.min(timeout_ms, paused_ms))
   end
-  if work.runners >= work.concurrency or suspect_lock.excludes(work) then
+  if work.runners >= work.concurrency or suspects.excludes(work) then
     return await_change(work, timeout_ms)
   end
 
-  local patience_ms, ends = suspect_lock.patience_ms(work), take.ends(work.state)
+  local patience_ms, ends = suspects.patience_ms(work), take.ends(work.state)
   local task, claim, code = take_one(work, patience_ms == 0)
   if task then
     work.outage:note_take()
@@ -179,8 +179,8 @@ local function dispatch_once(work)
 
   if work.runners == 0 then work.outage:note_result() end
   if work.outage.retry.message then timeout_ms = math.min(timeout_ms, OUTAGE_CHECK_MS) end
-  if claim.has_suspect and suspect_lock.owner() ~= work then return suspect_lock.lock(work) end
-  if not claim.has_suspect then suspect_lock.unlock(work) end
+  if claim.has_suspect and suspects.owner() ~= work then return suspects.lock(work) end
+  if not claim.has_suspect then suspects.unlock(work) end
   take.wait(work.state, ends, claim, math.min(timeout_ms, patience_ms), work)
 end
 
@@ -188,13 +188,13 @@ end
 ---@param work sediment.queue.work
 return function(work)
   function work.is_interrupted()
-    return work.seen ~= work.ended + suspect_lock.changes or work:is_over()
+    return work.seen ~= work.ended + suspects.changes or work:is_over()
   end
   while not work:is_over() do
     local ok, raised = pcall(dispatch_once, work)
     if not (ok or work:is_over()) then pause(work, failure_text.brief(raised)) end
   end
-  suspect_lock.unlock(work, true)
+  suspects.unlock(work, true)
   pcall(work.hand_over, work)
   work.scheduler:await(function(arm) return arm() or work.runners == 0 end)
 end

@@ -5,7 +5,7 @@ local dispatch = require "sediment.queue.work.background"
 local lease = require "sediment.queue.lease"
 local open = require "sediment.queue.open"
 local run_blocking = require "sediment.queue.work.blocking"
-local suspect_lock = require "sediment.queue.work.suspect_lock"
+local suspects = require "sediment.queue.suspects"
 
 local new_proxy = rawget(_G, "newproxy")
 
@@ -123,7 +123,7 @@ function Work.start(queue, f, given)
   }, Work)
   state.users, queue.works[self] = state.users + 1, true
   if self.scheduler == Scheduler.blocking then return finish(self, pcall(run_blocking, self)) end
-  suspect_lock.join(self)
+  suspects.join(self)
   self.life.on_close[self] = Work.hand_over
   self.life.queue_finalizers[self] = hand_over_at_exit(self)
   if self.scheduler:spawn(run_in_background, self) then return true end

@@ -1,4 +1,4 @@
--- The windows of one run: opening them, and closing them by the watermark or the clock. The
+-- The open windows of one run, and when they are closed: by the watermark or by `idle_ms`. The
 -- watermark is in the table, so a commit may fall between any two calls of on_close.
 local Contents = require "sediment.job.window.contents"
 local check = require "sediment.base.check"

@@ -1,8 +1,10 @@
--- Lets a suspect task run alone. A crash ends the tasks of every queue and store in the process, so
--- all background work shares this lock. Its owner has found a suspect task, and waits or runs it.
+-- A *suspect* task may have crashed its worker, so it runs alone. A crash ends the tasks of every
+-- queue and store in the process, so all background work shares one lock. Its owner has found a
+-- suspect task, and waits or runs it.
 local core = require "sediment.core"
+local layout = require "sediment.queue.state.layout"
 
-local suspect_lock = {
+local suspects = {
   busy = 0, -- runners, and takes in flight
   changes = 0, -- how often the waiters were woken
 }
@@ -11,16 +13,26 @@ local owner = nil ---@type sediment.queue.work?
 local is_running, until_ms = false, 0
 local schedulers = setmetatable({}, { __mode = "k" })
 
+--- A task is suspect after two crashes in a row, or one before its last attempt.
+---@param attempts integer that it has used
+---@param kind string as in its key
+---@param options sediment.queue.options
+---@return boolean
+function suspects.is_suspect(attempts, kind, options)
+  if kind == layout.LEASED_AGAIN then return true end
+  return kind == layout.LEASED and attempts + 1 >= options.attempts
+end
+
 local function wake()
-  suspect_lock.changes = suspect_lock.changes + 1
+  suspects.changes = suspects.changes + 1
   for scheduler in pairs(schedulers) do scheduler:notify() end
 end
 
 ---@param work sediment.queue.work
-function suspect_lock.join(work) schedulers[work.scheduler] = true end
+function suspects.join(work) schedulers[work.scheduler] = true end
 
 ---@return sediment.queue.work?
-function suspect_lock.owner()
+function suspects.owner()
   if owner and owner.life.closed then return nil end
   return owner
 end
@@ -28,8 +40,8 @@ end
 --- Whether `work` must not take a task now.
 ---@param work sediment.queue.work
 ---@return boolean
-function suspect_lock.excludes(work)
-  if not suspect_lock.owner() then return false end
+function suspects.excludes(work)
+  if not suspects.owner() then return false end
   return owner ~= work or is_running
 end
 
@@ -37,37 +49,37 @@ end
 --- most one lease.
 ---@param work sediment.queue.work
 ---@return number
-function suspect_lock.patience_ms(work)
+function suspects.patience_ms(work)
   if owner ~= work then return math.huge end
-  if suspect_lock.busy == 0 then return 0 end
+  if suspects.busy == 0 then return 0 end
   return math.max(0, until_ms - core.monotonic_ms())
 end
 
 --- Keeps other tasks from starting, unless the lock has an owner.
 ---@param work sediment.queue.work
-function suspect_lock.lock(work)
-  if suspect_lock.owner() then return end
+function suspects.lock(work)
+  if suspects.owner() then return end
   owner, is_running, until_ms = work, false, core.monotonic_ms() + work.options.lease_ms
 end
 
 --- Call when the owner starts its suspect task.
-function suspect_lock.begin_suspect() is_running = true end
+function suspects.begin_suspect() is_running = true end
 
 ---@param work sediment.queue.work
 ---@param has_ended? boolean its suspect task has, if that was started
-function suspect_lock.unlock(work, has_ended)
+function suspects.unlock(work, has_ended)
   if owner ~= work then return end
   if is_running and not has_ended then return end
   owner = nil
   wake()
 end
 
-function suspect_lock.enter() suspect_lock.busy = suspect_lock.busy + 1 end
+function suspects.enter() suspects.busy = suspects.busy + 1 end
 
 ---@param work sediment.queue.work
-function suspect_lock.leave(work)
-  suspect_lock.busy = suspect_lock.busy - 1
-  if suspect_lock.busy == 0 and owner and owner ~= work then wake() end
+function suspects.leave(work)
+  suspects.busy = suspects.busy - 1
+  if suspects.busy == 0 and owner and owner ~= work then wake() end
 end
 
-return suspect_lock
+return suspects
