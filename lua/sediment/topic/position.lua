@@ -76,16 +76,22 @@ end
 
 -- ---- the encoding ----
 
+-- A queue saves one fingerprint with each task, and a loop would split LuaJIT's trace.
+local function encode_fingerprints(list)
+  if not list[1] then return "" end
+  local text = ("%d:%s"):format(list[1].offset, list[1].digest)
+  if not list[2] then return text end
+  for i = 2, #list do text = ("%s,%d:%s"):format(text, list[i].offset, list[i].digest) end
+  return text
+end
+
 --- Returns a word without spaces: OFFSET/TOPIC_ID/FLOOR/OFFSET:DIGEST,...
 ---@param at sediment.position
 ---@return string
 function position.encode(at)
-  local text = ("%d/%s/%s/"):format(
-    at.offset, at.topic_id or "", at.floor and ("%d"):format(at.floor) or "")
-  for i, fingerprint in ipairs(at.fingerprints or NONE) do
-    text = ("%s%s%d:%s"):format(text, i > 1 and "," or "", fingerprint.offset, fingerprint.digest)
-  end
-  return text
+  local floor = at.floor and ("%d"):format(at.floor) or ""
+  local fingerprints = encode_fingerprints(at.fingerprints or NONE)
+  return (("%d/%s/%s/%s"):format(at.offset, at.topic_id or "", floor, fingerprints))
 end
 
 --- Parses OFFSET:DIGEST,..., which earlier releases also saved on its own.

@@ -152,6 +152,14 @@ local function count_partitions(self)
   return must(count, message, code)
 end
 
+--- Whether `refresh` has nothing to do.
+---@return boolean
+function State:is_current()
+  local topic = self.topic
+  if not topic or topic:partitions() ~= #self.readers then return false end
+  return core.config_version(topic) == self.config_version
+end
+
 --- Follows a topic that was recreated, has gained partitions or has other configs. Returns whether
 --- the configs may have changed.
 ---@return boolean

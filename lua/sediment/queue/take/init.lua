@@ -49,7 +49,8 @@ local function claim_once(state, options, request)
     disk.check(state)
     if state:is_closed() then return nil, state.CLOSED, "closed" end
   end
-  local has_changed, message, code = errors.catch(state.refresh, state)
+  local has_changed, message, code = false, nil, nil ---@type any, any, any
+  if not state:is_current() then has_changed, message, code = errors.catch(state.refresh, state) end
   if has_changed then restore_hold(state) end
   local done, claim, why = Edit.try(state, choose, options, request)
   if not done then return nil, claim, why end
