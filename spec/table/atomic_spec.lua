@@ -1,5 +1,5 @@
 -- add, incr and expire.
-local atomic = require "sediment.table.rules.atomic"
+local write = require "sediment.table.write"
 local of = require "state"
 local support = require "support"
 local suspended = require "suspended"
@@ -104,7 +104,7 @@ for kind, options in pairs {
 
     it("repeat their decision if another writer comes between", function()
       local seen = {}
-      assert(atomic.modify(state, "a", function(text)
+      assert(write.read_modify_write(state, "a", function(text)
         seen[#seen + 1] = text or "none"
         if #seen == 1 then assert(topic:append("a", "1")) end
         return "2"

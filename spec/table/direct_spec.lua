@@ -118,7 +118,7 @@ describe("a shared table on the system clock", function()
       calls = calls + 1
       return table_incr(...)
     end
-    local counting = dofile "lua/sediment/table/shared/direct.lua"
+    local counting = dofile "lua/sediment/table/shared/direct_writes.lua"
     core.table_incr = table_incr
     state.direct = counting
     assert.equal(0.5, state:incr("k", 0.5, { init = 0 }))

@@ -1,7 +1,7 @@
 local core = require "sediment.core"
 local of = require "state"
 local scripts = require "scripts"
-local steps = require "sediment.table.shared.steps"
+local steps = require "sediment.table.shared.update_steps"
 local support = require "support"
 
 describe("building a shared table", function()

@@ -1,7 +1,7 @@
 -- A batch becomes visible in a table all at once.
 local core = require "sediment.core"
 local state_spec = require "state"
-local steps = require "sediment.table.shared.steps"
+local steps = require "sediment.table.shared.update_steps"
 local support = require "support"
 
 local contents, put = state_spec.contents, state_spec.put

@@ -1,4 +1,4 @@
-/* The short paths of a shared table's put and incr (lua/sediment/table/shared/direct.lua). */
+/* The short paths of a shared table's put and incr (table/shared/direct_writes.lua). */
 #include <math.h>
 
 #include "base/clock.h"

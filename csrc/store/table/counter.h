@@ -1,5 +1,5 @@
 /* The usual incr, of small integers. It declines everything else, which
-** lua/sediment/table/rules/atomic.lua then handles or rejects. */
+** lua/sediment/table/rules/incr_expire.lua then handles or rejects. */
 #ifndef SDM_STORE_TABLE_COUNTER_H
 #define SDM_STORE_TABLE_COUNTER_H
 

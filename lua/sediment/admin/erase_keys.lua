@@ -3,7 +3,7 @@ local call = require "sediment.admin.call"
 local check = require "sediment.base.check"
 local errors = require "sediment.base.errors"
 local format = require "sediment.format"
-local keyed = require "sediment.table.values.keyed"
+local keyed = require "sediment.table.values.key_format"
 local keys = require "sediment.admin.keys"
 
 local erase_keys = {}

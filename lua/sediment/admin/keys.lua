@@ -90,7 +90,7 @@ function keys.winner(list, floors)
   local winner
   for _, version in ipairs(list) do
     local floor = floors[version.partition] or -1
-    local counts = #list == 1 or not versions.is_expired(version, 0, floor)
+    local counts = #list == 1 or not versions.is_cleaned_up(version, 0, floor)
     if counts and (not winner or versions.beats(version, winner)) then winner = version end
   end
   return winner
@@ -111,7 +111,8 @@ function keys.latest(topic, key, options)
   local floors, partitions = list[2] and keys.purge_floors(topic) or {}, {}
   for _, version in ipairs(list) do
     local p = version.partition
-    if not versions.is_expired(version, 0, floors[p] or -1) then partitions[#partitions + 1] = p end
+    local is_cleaned_up = versions.is_cleaned_up(version, 0, floors[p] or -1)
+    if not is_cleaned_up then partitions[#partitions + 1] = p end
   end
   return keys.winner(list, floors), partitions
 end

@@ -6,7 +6,7 @@ local check = require "sediment.base.check"
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
 local output = require "sediment.command.output"
-local steps = require "sediment.table.shared.steps"
+local steps = require "sediment.table.shared.update_steps"
 local text = require "sediment.command.text"
 local transient = require "sediment.base.transient"
 

@@ -2,7 +2,7 @@
 --
 -- A commit covers only records that `on_record` has returned from, or that became dead letters.
 -- However a run ends, the next one resumes at the first record that was not handled.
-local Batch = require "sediment.table.kv.batch"
+local Batch = require "sediment.table.kv.job_batch"
 local SkippedRecords = require "sediment.job.input.skipped_records"
 local committer = require "sediment.job.commit"
 local deep_copy = require "sediment.base.deep_copy"

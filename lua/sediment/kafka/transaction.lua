@@ -1,13 +1,13 @@
 -- An attempt of store:transaction on a cluster. It buffers the writes, and its commit sends them as
 -- one Kafka transaction. Nothing is read, so there are no conflicts.
 local access = require "sediment.table.rules.access"
-local changes = require "sediment.table.rules.change"
+local conditional = require "sediment.table.rules.conditional_writes"
 local check = require "sediment.base.check"
 local claims = require "sediment.consumer.claims"
 local core = require "sediment.kafka.core"
 local expired = require "sediment.metadata.expired"
-local expiry = require "sediment.table.rules.expiry"
-local placement = require "sediment.table.rules.placement"
+local expiry = require "sediment.table.rules.expiry_events"
+local partitioning = require "sediment.table.rules.partitioning"
 local to_key = require("sediment.core").key
 local transaction = require "sediment.transaction"
 local usage = require "sediment.base.usage"
@@ -47,14 +47,14 @@ local function add(self, method, writer, key, value, options)
   return true
 end
 
-function Attempt:enlist(method, state)
+function Attempt:enlist(method, tbl)
   check_open(self)
-  if state.store ~= self.store and method ~= "get" then reject(method, "a table") end
-  return state
+  if tbl.store ~= self.store and method ~= "get" then reject(method, "a table") end
+  return tbl
 end
 
 function Attempt.get() return transaction.unsupported "get" end
-function Attempt.modify(_, _, _, change) return changes.unsupported(change) end
+function Attempt.modify(_, _, _, change) return conditional.unsupported(change) end
 function Attempt:is_stale() return self.is_released end
 
 function Attempt:rewind(backend, firsts)
@@ -96,48 +96,48 @@ function Attempt:append(topic, key, value, options)
 end
 
 -- A table is updated before its first write, to find the partitions that hold its keys.
-local function entry_of(self, state, writer)
-  if self.tables[state] then return self.tables[state] end
-  local ok, count, message, code = pcall(state.read_on, state)
-  if not ok and count ~= state.malformed then error(count, 0) end
+local function entry_of(self, tbl, writer)
+  if self.tables[tbl] then return self.tables[tbl] end
+  local ok, count, message, code = pcall(tbl.read_on, tbl)
+  if not ok and count ~= tbl.malformed then error(count, 0) end
   if ok and not count and code ~= "resync" then return nil, message, code end
-  self.tables[state] = { name = core.name(writer), partitions_of = {} }
-  return self.tables[state]
+  self.tables[tbl] = { name = core.name(writer), partitions_of = {} }
+  return self.tables[tbl]
 end
 
 -- The set includes those of earlier writes, which the table does not show yet.
-local function partitions_of(entry, state, key, text, options)
-  local p, rivals = placement.of(state, key, text, options, true)
+local function partitions_of(entry, tbl, key, text, options)
+  local p, others = partitioning.of(tbl, key, text, options, true)
   local set = entry.partitions_of[key] or {}
   entry.partitions_of[key], set[assert(p)] = set, true
-  for _, rival in ipairs(rivals or {}) do set[rival] = true end
+  for _, other in ipairs(others or {}) do set[other] = true end
   return set
 end
 
 -- The write that follows replaces this tombstone in the same partition.
-local function show_expiry(self, entry, writer, state, key, timestamp)
+local function show_expiry(self, entry, writer, tbl, key, timestamp)
   local is_written = self.keys[writer] and self.keys[writer][key]
-  local deadline = not is_written and expiry.hidden_by(state, key, timestamp)
+  local deadline = not is_written and expiry.hidden_by(tbl, key, timestamp)
   if not deadline then return true end
-  local p = state.locate(state, key)
+  local p = tbl.locate(tbl, key)
   entry.partitions_of[key] = { [p] = true }
   local options = { timestamp = deadline, headers = expired.HEADERS, partition = p }
   return add(self, "delete", writer, key, nil, options)
 end
 
-function Attempt:write(state, key, text, options)
+function Attempt:write(tbl, key, text, options)
   local method = text == nil and "delete" or "put"
   check_open(self)
-  local writer, message, code = self.variant.writer(self.store, state.topic)
+  local writer, message, code = self.variant.writer(self.store, tbl.topic)
   local entry, done
-  if writer then entry, message, code = entry_of(self, state, writer) end
+  if writer then entry, message, code = entry_of(self, tbl, writer) end
   if not entry then return nil, message, code end
   if text and options and options.timestamp then
-    done, message, code = show_expiry(self, entry, writer, state, key, options.timestamp)
+    done, message, code = show_expiry(self, entry, writer, tbl, key, options.timestamp)
     if not done then return nil, message, code end
   end
-  if state.partitions <= 1 then return add(self, method, writer, key, text, options) end
-  for p in pairs(partitions_of(entry, state, key, text, options)) do
+  if tbl.partitions <= 1 then return add(self, method, writer, key, text, options) end
+  for p in pairs(partitions_of(entry, tbl, key, text, options)) do
     local placed = check.copy_with(options or {}, "partition", p)
     done, message, code = add(self, method, writer, key, text, placed)
     if not done then return nil, message, code end
@@ -159,10 +159,10 @@ function Attempt:commit_offsets(backend, list)
   return true
 end
 
-local function is_behind(state, name, written)
+local function is_behind(tbl, name, written)
   for i = 1, #written, 3 do
     local p = written[i + 1]
-    if written[i] == name and (p >= state.partitions or state:offset(p) <= written[i + 2]) then
+    if written[i] == name and (p >= tbl.partitions or tbl:offset(p) <= written[i + 2]) then
       return true
     end
   end
@@ -170,10 +170,10 @@ local function is_behind(state, name, written)
 end
 
 -- Returns why the table does not show the commit, or nil.
-local function catch_up(self, state, name, written, until_ms)
-  while not state.closed and is_behind(state, name, written) do
-    local count, message, code = state.read_on(state)
-    if state.closed or not is_behind(state, name, written) then return nil end
+local function catch_up(self, tbl, name, written, until_ms)
+  while not tbl.closed and is_behind(tbl, name, written) do
+    local count, message, code = tbl.read_on(tbl)
+    if tbl.closed or not is_behind(tbl, name, written) then return nil end
     if not count and code ~= "resync" then return message end
     if core.monotonic_ms() >= until_ms then return "an earlier transaction is still open" end
     self.variant.sleep(self.store, PAUSE_MS)
@@ -194,9 +194,9 @@ function Attempt:commit()
     pcall(self.variant.committed, backend, self.offsets[2 * i])
   end
   local lagging, problem
-  for state, entry in pairs(self.tables) do
-    local _, why = pcall(catch_up, self, state, entry.name, written, until_ms)
-    if why then lagging, problem = state, why end
+  for tbl, entry in pairs(self.tables) do
+    local _, why = pcall(catch_up, self, tbl, entry.name, written, until_ms)
+    if why then lagging, problem = tbl, why end
   end
   if lagging then return transaction.lagging(lagging, problem) end
   return true

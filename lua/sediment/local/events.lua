@@ -1,7 +1,7 @@
 -- store:events: a descriptor for event loops that have no scheduler.
 local check = require "sediment.base.check"
 local core = require "sediment.core"
-local deferred = require "sediment.table.kv.deferred"
+local deferred = require "sediment.table.kv.before_fork"
 
 ---@class sediment.events
 ---@field package signal any the C module's object

@@ -7,7 +7,7 @@ local IGNORED = require("sediment.table.rules.deadlines").IGNORED
 local core = require "sediment.core"
 local position = require "sediment.topic.position"
 local partitioner = require "sediment.topic.partitioner"
-local steps = require "sediment.table.shared.steps"
+local steps = require "sediment.table.shared.update_steps"
 local write = require "sediment.table.write"
 
 local read_set = {}
@@ -19,18 +19,18 @@ local read_set = {}
 ---@field timestamp? integer if it competes with records in other partitions
 
 ---@return table<string, sediment.transaction.version>?
-local function read_table(state, keys)
+local function read_table(tbl, keys)
   local versions = {}
   for key in pairs(keys) do
-    local text, _, _, deadline = state.stored(state, key, IGNORED)
+    local text, _, _, deadline = tbl.stored(tbl, key, IGNORED)
     if text == false then return nil end
     local holder, is_extended = 0, false
-    if state.partitions > 1 then holder, is_extended = state.locate(state, key) end
+    if tbl.partitions > 1 then holder, is_extended = tbl.locate(tbl, key) end
     versions[key] = {
       text = text or false, deadline = deadline,
       partition = holder
-        or partitioner.partition(core.partitioner(state.topic), key, state.partitions),
-      timestamp = is_extended and (select(3, state.find(state, key, false, IGNORED)) or math.huge)
+        or partitioner.partition(core.partitioner(tbl.topic), key, tbl.partitions),
+      timestamp = is_extended and (select(3, tbl.find(tbl, key, false, IGNORED)) or math.huge)
         or nil,
     }
   end
@@ -52,25 +52,25 @@ local function apply(reader, versions, p, to)
   end
 end
 
-local function bring_forward(state, versions, p, from, to)
+local function bring_forward(tbl, versions, p, from, to)
   if from >= to then return from == to end
-  local reader = state.log.reader(state.topic, p, from, false)
+  local reader = tbl.log.reader(tbl.topic, p, from, false)
   if not reader then return false end
   local is_applied = apply(reader, versions, p, to)
   reader:close()
-  local start, log_end, purge_floor, cleaned_end = core.bounds(state.topic, p)
+  local start, log_end, purge_floor, cleaned_end = core.bounds(tbl.topic, p)
   if not (is_applied and start) or start > from or cleaned_end > to then return false end
   return not position.is_purged(from, start, log_end, purge_floor)
 end
 
 --- Updates the table. Returns the arguments of `buffer:read_from`, or nil, message, code.
 ---@param buffer any
----@param state table
+---@param tbl table
 ---@return integer[]?, any, string?
-function read_set.positions(buffer, state)
+function read_set.positions(buffer, tbl)
   -- The log starts come first, so the table is at least as new.
-  local starts = not (state.closed or state.life.closed) and buffer:starts(state.topic)
-  local since, message, code = steps.for_read(state, write.read_positions)
+  local starts = not (tbl.closed or tbl.life.closed) and buffer:starts(tbl.topic)
+  local since, message, code = steps.for_read(tbl, write.read_positions)
   return since, since and starts or message, code
 end
 
@@ -80,18 +80,18 @@ end
 ---@return table<table, table<string, sediment.transaction.version>>?
 function read_set.take(buffer, reads)
   local tables, positions = {}, {}
-  for state, keys in pairs(reads) do
-    local since, starts = read_set.positions(buffer, state)
-    if not (since and buffer:read_from(state.topic, since, starts)) then return nil end
-    tables[state], positions[state] = read_table(state, keys), since
-    if not tables[state] then return nil end
+  for tbl, keys in pairs(reads) do
+    local since, starts = read_set.positions(buffer, tbl)
+    if not (since and buffer:read_from(tbl.topic, since, starts)) then return nil end
+    tables[tbl], positions[tbl] = read_table(tbl, keys), since
+    if not tables[tbl] then return nil end
   end
   if buffer:cut() ~= 1 then return nil end
-  for state, versions in pairs(tables) do
-    local ends = buffer:positions(state.topic)
-    if #ends ~= #positions[state] then return nil end
-    for i, from in ipairs(positions[state]) do
-      if not bring_forward(state, versions, i - 1, from, ends[i]) then return nil end
+  for tbl, versions in pairs(tables) do
+    local ends = buffer:positions(tbl.topic)
+    if #ends ~= #positions[tbl] then return nil end
+    for i, from in ipairs(positions[tbl]) do
+      if not bring_forward(tbl, versions, i - 1, from, ends[i]) then return nil end
     end
   end
   return tables

@@ -24,37 +24,37 @@ local function shrink(life, topic, purges)
   return task and task:poll()
 end
 
-local function is_closed(state) return state.closed or state.life.closed end
+local function is_closed(tbl) return tbl.closed or tbl.life.closed end
 
 --- Shrinks a table's topic now.
----@param state table
-function space.shrink(state)
-  local own = progress[state] or {}
-  progress[state] = own
-  tasks.finish(Scheduler.of(state.life), own.task)
-  if is_closed(state) then return end
-  local is_shrunk = shrink(state.life, state.topic, state.is_queue)
-  if is_closed(state) then return end
-  local _, closed, active = core.measure_topic(state.topic)
+---@param tbl table
+function space.shrink(tbl)
+  local own = progress[tbl] or {}
+  progress[tbl] = own
+  tasks.finish(Scheduler.of(tbl.life), own.task)
+  if is_closed(tbl) then return end
+  local is_shrunk = shrink(tbl.life, tbl.topic, tbl.is_queue)
+  if is_closed(tbl) then return end
+  local _, closed, active = core.measure_topic(tbl.topic)
   own.left = not is_shrunk and tonumber(closed) and closed + active or nil
 end
 
 --- Shrinks a table's topic if it has grown by `most` bytes, or by much of the free space. A thread
 --- does that where it can, and the caller waits only if the topic grows by as much again.
 ---@param store any
----@param state table
+---@param tbl table
 ---@param most number
-function space.limit(store, state, most)
-  local clean, closed, active = core.measure_topic(state.topic)
+function space.limit(store, tbl, most)
+  local clean, closed, active = core.measure_topic(tbl.topic)
   if not clean then return end
   local room, is_full, has_background = core.disk_room(store)
-  local own = progress[state] or {}
+  local own = progress[tbl] or {}
   local limit = math.max(clean / 2, math.min(most, room / ROOM_PARTS))
   local grown = closed + active - 2 * (own.left or 0)
-  local has_thread = not is_full and (has_background or Scheduler.of(state.life):can_yield())
-  if grown >= (has_thread and 2 * limit or limit) then return space.shrink(state) end
+  local has_thread = not is_full and (has_background or Scheduler.of(tbl.life):can_yield())
+  if grown >= (has_thread and 2 * limit or limit) then return space.shrink(tbl) end
   if not has_thread or active < limit or own.task and own.task:poll() == false then return end
-  progress[state], own.task = own, core.begin_shrink(state.topic, state.is_queue)
+  progress[tbl], own.task = own, core.begin_shrink(tbl.topic, tbl.is_queue)
 end
 
 --- How many bytes one commit should write at most.
@@ -79,8 +79,8 @@ function space.borrow(store, f, ...) return repay(core.borrow_space(store), pcal
 -- Reserving the space again takes most of a loan's time, so a small commit first borrows little.
 local function borrow_some(attempt, f, ...)
   local bytes = TABLE_ROOM
-  for _, state in ipairs(attempt) do
-    local file_bytes = state.map and not is_closed(state) and select(2, state.map:count())
+  for _, tbl in ipairs(attempt) do
+    local file_bytes = tbl.map and not is_closed(tbl) and select(2, tbl.map:count())
     bytes = bytes + (tonumber(file_bytes) or 0)
   end
   return repay(core.borrow_space(attempt.store, bytes), pcall(f, ...))
@@ -100,8 +100,8 @@ end
 ---@param attempt table of local/transaction.lua
 ---@return boolean
 function space.may_borrow(attempt)
-  for _, state in ipairs(attempt) do
-    if state.is_queue then return true end
+  for _, tbl in ipairs(attempt) do
+    if tbl.is_queue then return true end
   end
   for _, entry in ipairs(attempt.offsets or {}) do
     for _, commit in ipairs(entry.list) do
@@ -112,24 +112,24 @@ function space.may_borrow(attempt)
 end
 
 -- A table file wastes up to a quarter of this, so with less room its records stay in memory.
-local function update_file(store, state)
-  if not state.map or is_closed(state) or core.disk_room(store) < TABLE_ROOM then return end
-  core.expect_space(state.map)
-  state.catch_up(state, true)
+local function update_file(store, tbl)
+  if not tbl.map or is_closed(tbl) or core.disk_room(store) < TABLE_ROOM then return end
+  core.expect_space(tbl.map)
+  tbl.catch_up(tbl, true)
 end
 
 --- Lets a table's file grow after a commit, if it has found the disk full.
 ---@param attempt table of local/transaction.lua
----@param state table
-function space.update_table(attempt, state)
-  if is_closed(state) or not space.may_borrow(attempt) then return end
-  borrow_some(attempt, update_file, attempt.store, state)
+---@param tbl table
+function space.update_table(attempt, tbl)
+  if is_closed(tbl) or not space.may_borrow(attempt) then return end
+  borrow_some(attempt, update_file, attempt.store, tbl)
 end
 
 local function commit_and_update(attempt, sync)
   attempt.buffer:use_loan()
   local done, message, code, outcome = attempt:commit(sync, true)
-  for _, state in ipairs(attempt) do update_file(attempt.store, state) end
+  for _, tbl in ipairs(attempt) do update_file(attempt.store, tbl) end
   return done, message, code, outcome
 end
 
@@ -143,8 +143,8 @@ function space.commit(attempt, sync)
   if code ~= "disk_full" or outcome or life.closed then return done, message, code, outcome end
   done, message, code, outcome = space.borrow(store, commit_and_update, attempt, sync)
   if code ~= "disk_full" or outcome then return done, message, code, outcome end
-  for _, state in ipairs(attempt) do
-    if not is_closed(state) then space.shrink(state) end
+  for _, tbl in ipairs(attempt) do
+    if not is_closed(tbl) then space.shrink(tbl) end
   end
   local offsets = not life.closed and core.peek_topic(store, OFFSETS_TOPIC)
   if offsets then shrink(life, offsets, false) end

@@ -1,43 +1,43 @@
 -- What an attempt on a local store reads (local/transaction.lua), and whether that still holds.
 --
 -- The attempt is the instant of its reads (table/rules/deadlines.lua). A run that only reads one
--- snapshot takes effect when that was taken, so it has nothing else to check.
-local Snapshot = require "sediment.table.shared.snapshot"
+-- view takes effect when that was taken, so it has nothing else to check.
+local PinnedView = require "sediment.table.shared.pinned_view"
 local Uncommitted = require "sediment.table.rules.uncommitted"
 local access = require "sediment.table.rules.access"
 local calls = require "sediment.local.transaction_calls"
 local core = require "sediment.core"
 local deadlines = require "sediment.table.rules.deadlines"
-local kv_topic = require "sediment.table.kv.topic"
+local kv_topic = require "sediment.table.kv.current_topic"
 local ranges = require "sediment.transaction.ranges"
 local read_set = require "sediment.local.read_set"
 
 local reads = {}
 
--- ---- snapshots ----
+-- ---- pinned views ----
 
---- `snapshot` is true until the first read takes one.
+--- `view` is true until the first read takes one.
 ---@param self table
-function reads.drop_snapshot(self)
-  local snapshot = self.snapshot ---@type any
-  if snapshot ~= true then snapshot:close() end
-  self.snapshot = false
+function reads.drop_view(self)
+  local view = self.view ---@type any
+  if view ~= true then view:close() end
+  self.view = false
 end
 
 ---@param self table
 function reads.stop_reading_only(self)
-  if self.snapshot then reads.drop_snapshot(self) end
+  if self.view then reads.drop_view(self) end
   self.reads, self.is_exact = false, false
 end
 
---- Each kind of snapshot covers a case that the other does not, so they take turns.
+--- Each kind of view covers a case that the other does not, so they take turns.
 ---@param self table
 ---@param conflicts integer of earlier runs
 ---@param keys? table what the last one has read
-function reads.use_snapshot(self, conflicts, keys)
+function reads.use_view(self, conflicts, keys)
   local began = core.now(self.store)
   self.versions = conflicts % 2 == 0 and keys and read_set.take(self.buffer, keys)
-  self.reads, self.is_exact, self.snapshot = {}, self.versions and true or false, not self.versions
+  self.reads, self.is_exact, self.view = {}, self.versions and true or false, not self.versions
   if self.versions then self.now, self.taken_at = began, core.now(self.store) end
 end
 
@@ -45,116 +45,116 @@ end
 
 --- The table is updated before its first read. The commit checks the log from there on.
 ---@param self table
----@param state table
+---@param tbl table
 ---@return any, string?, string?
-function reads.start(self, state)
-  if state.kv then
-    local exists, message, code = kv_topic.check(state)
+function reads.start(self, tbl)
+  if tbl.kv then
+    local exists, message, code = kv_topic.check(tbl)
     if not exists then return nil, message, code end
   end
-  local is_plain = state.map and state.source == state.map and state.writable and not state.feed
-  local partitions = is_plain and not self.snapshot and calls.start(self.buffer, state.map)
+  local is_plain = tbl.map and tbl.source == tbl.map and tbl.writable and not tbl.feed
+  local partitions = is_plain and not self.view and calls.start(self.buffer, tbl.map)
   if partitions then
-    self.tables[state], state.partitions = state.topic, partitions
+    self.tables[tbl], tbl.partitions = tbl.topic, partitions
     return true
   end
-  if self.snapshot == true then deadlines.now(state, self) end
-  local since, starts, code = read_set.positions(self.buffer, state)
+  if self.view == true then deadlines.now(tbl, self) end
+  local since, starts, code = read_set.positions(self.buffer, tbl)
   if not since then return nil, starts, code end
-  self.tables[state] = state.topic
-  if self.snapshot == true then
-    self.snapshot = Snapshot.of(state) or false
+  self.tables[tbl] = tbl.topic
+  if self.view == true then
+    self.view = PinnedView.of(tbl) or false
     self.taken_at = core.now(self.store)
-  elseif self.snapshot then
-    reads.drop_snapshot(self)
+  elseif self.view then
+    reads.drop_view(self)
   end
-  return self.buffer:read_from(state.topic, since, starts)
+  return self.buffer:read_from(tbl.topic, since, starts)
 end
 
 --- Makes the commit depend on a key, and returns false. If the attempt has written it, returns true
 --- and the bytes and deadline of that write instead.
 ---@param self table
----@param state table
+---@param tbl table
 ---@param key string
 ---@return boolean?, any, any
-local function depend(self, state, key)
-  if self.tables[state] ~= state.topic then
-    local done, message, code = reads.start(self, state)
+local function depend(self, tbl, key)
+  if self.tables[tbl] ~= tbl.topic then
+    local done, message, code = reads.start(self, tbl)
     if not done then return nil, message, code end
   end
-  return calls.read(self.buffer, state.topic, key)
+  return calls.read(self.buffer, tbl.topic, key)
 end
 reads.depend = depend
 
 -- Returns the key's version from read_set.lua, if any, and notes the key for the next run.
-local function recall(self, state, key)
-  self.reads[state] = self.reads[state] or {}
-  self.reads[state][key] = true
-  local version = self.versions and self.versions[state] and self.versions[state][key]
+local function recall(self, tbl, key)
+  self.reads[tbl] = self.reads[tbl] or {}
+  self.reads[tbl][key] = true
+  local version = self.versions and self.versions[tbl] and self.versions[tbl][key]
   self.is_exact = self.is_exact and version ~= nil
   return version
 end
 
 ---@param self table
----@param state table
+---@param tbl table
 ---@param key string
 ---@return true?, any, string?
-function reads.get(self, state, key)
-  if not (state.map or access.covers(state, key)) then
-    return true, access.private_value(state, key)
+function reads.get(self, tbl, key)
+  if not (tbl.map or access.covers(tbl, key)) then
+    return true, access.private_value(tbl, key)
   end
-  local is_own, text, deadline = depend(self, state, key)
+  local is_own, text, deadline = depend(self, tbl, key)
   if is_own == nil then return nil, text, deadline end
-  if is_own then return true, access.own_value(state, key, text, deadline, self) end
-  local version = self.reads and recall(self, state, key)
+  if is_own then return true, access.own_value(tbl, key, text, deadline, self) end
+  local version = self.reads and recall(self, tbl, key)
   if version then
-    if version.deadline and deadlines.has_passed(state, version.deadline, self) then return true end
-    return true, access.own_value(state, key, version.text)
+    if version.deadline and deadlines.has_passed(tbl, version.deadline, self) then return true end
+    return true, access.own_value(tbl, key, version.text)
   end
-  if self.snapshot then
-    local is_read, value = self.snapshot:get(key, self)
+  if self.view then
+    local is_read, value = self.view:get(key, self)
     if is_read then return true, value end
-    reads.drop_snapshot(self)
+    reads.drop_view(self)
   end
-  return true, (access.private_value(state, key, self))
+  return true, (access.private_value(tbl, key, self))
 end
 
 -- ---- ranges ----
 
 local function note_changed(order, key) order:note(key, false) end
 
-local function refresh(self, state, order)
+local function refresh(self, tbl, order)
   repeat
     local key, is_deletion
-    order.seen, key, is_deletion = self.buffer:next_write(state.topic, order.seen or 0)
+    order.seen, key, is_deletion = self.buffer:next_write(tbl.topic, order.seen or 0)
     if key then order:note(key, is_deletion) end
   until not key
-  -- The table's order lacks the keys that were deleted after the snapshot.
-  if self.snapshot and not Uncommitted.drain(self.snapshot.cursor, note_changed, order) then
-    reads.drop_snapshot(self)
+  -- The table's order lacks the keys that were deleted after the view.
+  if self.view and not Uncommitted.drain(self.view.cursor, note_changed, order) then
+    reads.drop_view(self)
   end
 end
 
-local function start_range(self, state)
+local function start_range(self, tbl)
   self.ranges, self.is_exact = self.ranges or { orders = {} }, false
-  if self.tables[state] == state.topic then return true end
-  return reads.start(self, state)
+  if self.tables[tbl] == tbl.topic then return true end
+  return reads.start(self, tbl)
 end
 
 ---@param self table
----@param state table
+---@param tbl table
 ---@param options sediment.range_options
 ---@param get fun(key: string): any
 ---@return true?, any, string?
-function reads.range(self, state, options, get)
-  local done, message, code = start_range(self, state)
+function reads.range(self, tbl, options, get)
+  local done, message, code = start_range(self, tbl)
   if not done then return nil, message, code end
-  local order = self.ranges.orders[state] or Uncommitted.new(state)
-  self.ranges.orders[state] = order
-  local source = { get = get, advance = ranges.track(self.ranges, state, options) }
+  local order = self.ranges.orders[tbl] or Uncommitted.new(tbl)
+  self.ranges.orders[tbl] = order
+  local source = { get = get, advance = ranges.track(self.ranges, tbl, options) }
   function source.refresh()
-    refresh(self, state, order)
-    source.is_pinned = self.snapshot and true
+    refresh(self, tbl, order)
+    source.is_pinned = self.view and true
   end
   return true, order:range(options, source)
 end
@@ -162,16 +162,16 @@ end
 -- ---- for a job's commit ----
 
 ---@param self table
----@param state table
+---@param tbl table
 ---@param key string
 ---@param ended_at? integer a tombstone with this timestamp, or with -1 any, is no conflict
 ---@return true?, any, string?
-function reads.depend_on_key(self, state, key, ended_at)
+function reads.depend_on_key(self, tbl, key, ended_at)
   reads.stop_reading_only(self)
-  local is_own, message, code = depend(self, self:enlist("get", state), key)
+  local is_own, message, code = depend(self, self:enlist("get", tbl), key)
   if is_own == nil then return nil, message, code end
   assert(not is_own, "conditions must precede the writes")
-  if ended_at then self.buffer:allow_expiry(state.topic, key, ended_at) end
+  if ended_at then self.buffer:allow_expiry(tbl.topic, key, ended_at) end
   return true
 end
 
@@ -180,7 +180,7 @@ end
 ---@return any, any, string?
 function reads.depend_on_range(self, range)
   reads.stop_reading_only(self)
-  local done, message, code = start_range(self, self:enlist("range", range.state))
+  local done, message, code = start_range(self, self:enlist("range", range.tbl))
   table.insert(self.ranges, range)
   return done, message, code
 end
@@ -195,7 +195,7 @@ function reads.finish_ranges(self)
   self.ranges = false
   for _, range in ipairs(list) do
     local done, message, code =
-      self.buffer:read_range(self.tables[range.state], range.low, range.high)
+      self.buffer:read_range(self.tables[range.tbl], range.low, range.high)
     if not done then return nil, message, code end
   end
   return true
@@ -206,7 +206,7 @@ end
 ---@return boolean
 function reads.have_expired(self)
   if self.deadline == math.huge then return false end
-  if self.snapshot or self.is_exact then return self.deadline <= self.taken_at end
+  if self.view or self.is_exact then return self.deadline <= self.taken_at end
   return self.deadline <= core.now(self.store)
 end
 

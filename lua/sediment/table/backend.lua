@@ -38,16 +38,16 @@ local backend = {}
 --- It may call a sixth argument each second while it waits for the network. A seventh is a longer
 --- timeout (update/fetch_timeout.lua), which only a log with `timeout_ms` gets.
 ---@field reader fun(topic: any, p: integer, from: integer, latest: boolean, to?: integer, ...): ...
---- Takes state, key, value, options, since and a preferred partition; returns as core.table_append.
+--- Takes tbl, key, value, options, since and a preferred partition; returns as core.table_append.
 ---@field append function
---- Needed without `has_conditional_append`. Takes state, key, value, options, a deadline and a
+--- Needed without `has_conditional_append`. Takes tbl, key, value, options, a deadline and a
 --- partition; appends a tombstone with that time and then the value, and returns its offset.
 ---@field replace? function
 --- The list has a topic, a partition and an offset for each place to wait at.
----@field wait_any fun(list: table, timeout_ms: number, state: table): ...
+---@field wait_any fun(list: table, timeout_ms: number, tbl: table): ...
 ---@field map_open fun(topic: any): ... the file of a shared table
 ---@field update_shared fun(tbl: table, finish: boolean): ... applies new records to that file
----@field direct table|false short paths for writes to that file (shared/direct.lua)
+---@field direct table|false short paths for writes to that file (shared/direct_writes.lua)
 ---@field read_at? fun(tbl: table, read_ms: integer): number needed without `reports_compaction`
 --- Needed with `waits_on_network`. It changes when this process writes to the topic.
 ---@field own_writes? fun(name: string): integer

@@ -1,6 +1,6 @@
 -- The methods and argument checks that in-memory and shared tables have in common.
 local access = require "sediment.table.rules.access"
-local atomic = require "sediment.table.rules.atomic"
+local incr_expire = require "sediment.table.rules.incr_expire"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
@@ -107,7 +107,7 @@ local function add_expiry_methods(Table, check_open)
   function Table:incr(key, step, options)
     check_open(self, "incr")
     key = class.to_key(key, "incr")
-    local by, init, ms, sync = atomic.incr_arguments(access.TABLE, step, options)
+    local by, init, ms, sync = incr_expire.incr_arguments(access.TABLE, step, options)
     -- The general path reports why a kv's topic is unusable, or continues with its successor.
     local is_direct = self.direct and not sync
     if is_direct and (not self.kv or self.log.check_topic(self.topic)) then
@@ -119,7 +119,7 @@ local function add_expiry_methods(Table, check_open)
         return sum
       end
     end
-    return atomic.incr(write.modify, nil, self, key, by, init, ms, sync)
+    return incr_expire.incr(write.modify, nil, self, key, by, init, ms, sync)
   end
 
   --- Gives a live key a new deadline, or none.
@@ -129,8 +129,8 @@ local function add_expiry_methods(Table, check_open)
   ---@return true? done, string? message, string? code
   function Table:expire(key, ttl, options)
     check_open(self, "expire")
-    return atomic.expire(write.modify, nil, self, class.to_key(key, "expire"),
-      atomic.expiry(access.TABLE, ttl, options))
+    return incr_expire.expire(write.modify, nil, self, class.to_key(key, "expire"),
+      incr_expire.expiry(access.TABLE, ttl, options))
   end
 
   --- The milliseconds that a key has left: math.huge without a deadline, and nil if it is absent.
@@ -139,7 +139,8 @@ local function add_expiry_methods(Table, check_open)
   function Table:ttl(key)
     check_open(self, "ttl")
     local value, _, timestamp, _, deadline = self.find(self, class.to_key(key, "ttl"))
-    return value ~= nil and retention.time_left(self, deadline, timestamp) or nil
+    if value == nil then return nil end
+    return (retention.time_left(self, deadline, timestamp))
   end
 end
 
@@ -170,7 +171,7 @@ end
 
 --- Gives a class the functions that only the library calls: `iterate(self, prefix)`,
 --- `run_update(self)`, `run_wait(self, deadline)`, `switch_topic(self, topic)`, and those that
---- access, change, placement, write and watcher list.
+--- access, conditional_writes, partitioning, write and watcher list.
 ---@param Table table
 ---@param internals table<string, function>
 function class.complete(Table, internals)

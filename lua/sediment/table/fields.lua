@@ -41,7 +41,7 @@ local fields = {}
 ---@field current_sum integer|false log.bounds_sum before its last update
 --- kv/concurrent_reads.lua:
 ---@field read_update sediment.table.read_update|false the one in flight
---- kv/topic.lua:
+--- kv/current_topic.lua:
 ---@field kv sediment.table.kv_topic|false
 --- rules/retention.lua:
 ---@field retention sediment.table.retention|false
@@ -86,7 +86,7 @@ local fields = {}
 ---@field last table<integer, table> the last records, by which a recreated topic is detected
 ---@field read_at table<integer, number> when the last round began
 ---@field summary integer|false log.bounds_sum at that time
---- memory/invalidation.lua:
+--- memory/edited_values.lua:
 ---@field edited table<string, any>
 ---@field texts table<string, string>|false
 --- memory/published.lua:
@@ -117,19 +117,18 @@ local fields = {}
 ---@field ordered boolean
 ---@field buffer any for reads through the FFI, or false
 ---@field direct table|false
+---@field peers table|false the maps of a kv that share their descriptors
 ---@field is_queue? boolean it is a queue's state, which nothing else reads (local/space.lua)
 --- shared/cache.lua:
 ---@field cached_decode function|false
 ---@field evict function|false
---- shared/peers.lua:
----@field peers table|false
 --- shared/changes/on_change.lua:
 ---@field feed table|false
 --- shared/overlay/follower.lua:
 ---@field overlay table|false
 ---@field rejected_build integer|false
 ---@field unreported integer changes that `update` has not returned yet
---- shared/steps.lua and update/background.lua:
+--- shared/update_steps.lua and update/background.lua:
 ---@field deferred boolean|thread
 ---@field is_lagging boolean
 ---@field must_block boolean for a read that cannot yield

@@ -8,7 +8,7 @@ local check = require "sediment.base.check"
 local core = require "sediment.core"
 local failures = require "sediment.table.update.failures"
 local idle_poller = require "sediment.table.update.idle_poller"
-local kv_topic = require "sediment.table.kv.topic"
+local kv_topic = require "sediment.table.kv.current_topic"
 
 ---@class sediment.watcher
 ---@field package tbl table
@@ -35,7 +35,7 @@ function watcher.resync(tbl) return nil, RESYNC:format(tbl.name), "resync" end
 
 local must = failures.must
 
-local function is_closed(self) return self.closed or self.tbl.closed or self.tbl.life.closed end
+local function is_closed(self) return self.closed or backend.is_closed(self.tbl) end
 
 local function check_open(self)
   if is_closed(self) then failures.fail("closed", CLOSED) end
@@ -60,7 +60,7 @@ local function next_change(self)
     end
     steps = steps + 1
     if status == "resync" then
-      must(watcher.resync(tbl))
+      failures.fail("resync", RESYNC:format(tbl.name))
     elseif status == nil then
       rounds = rounds - 1
     elseif status == false then
@@ -89,8 +89,9 @@ local function await(self, list, deadline)
   local group, left = tbl.watchers, math.max(0, deadline - core.monotonic_ms())
   local closes = group.closes
   function list.has_changed()
-    return group.closes ~= closes or tbl.log.bounds_sum(tbl.topic) ~= list.sum
-      or tbl.kv and not tbl.log.check_topic(tbl.topic)
+    if group.closes ~= closes then return true end
+    if tbl.log.bounds_sum(tbl.topic) ~= list.sum then return true end
+    return tbl.kv and not tbl.log.check_topic(tbl.topic)
   end
   function list.is_cancelled() return self.closed end
   local busy_ms = left

@@ -1,11 +1,11 @@
 -- store:transaction for both backends: the object `tx`, and running its function until it commits.
 local access = require "sediment.table.rules.access"
-local atomic = require "sediment.table.rules.atomic"
+local incr_expire = require "sediment.table.rules.incr_expire"
 local check = require "sediment.base.check"
 local class = require "sediment.table.class"
 local consumer_options = require "sediment.consumer.options"
-local deferred = require "sediment.table.kv.deferred"
-local keyed = require "sediment.table.values.keyed"
+local deferred = require "sediment.table.kv.before_fork"
+local keyed = require "sediment.table.values.key_format"
 local unchecked_errors = require "sediment.transaction.unchecked_errors"
 local ordered = require "sediment.table.shared.ordered"
 local transient = require "sediment.base.transient"
@@ -17,18 +17,18 @@ local transaction = {}
 ---@class sediment.transaction.attempt
 ---@field life table of the store
 ---@field reads? table what the next attempt may want to know
----@field tables table its keys are the states that need no further `enlist`
+---@field tables table its keys are the tables that need no further `enlist`
 ---@field signature sediment.table.signature
----@field enlist fun(self, method: string, given: table): table checks a table; its state
+---@field enlist fun(self, method: string, given: table): table checks a table; returns it
 ---@field modify sediment.table.modify
----@field range fun(self, state: table, options: table, get: function): any, any, string?
----@field get fun(self, state: table, key: string): any, any, string? true and the value
----@field write fun(self, state: table, key: string, text: any, options: table?): any, any, string?
+---@field range fun(self, tbl: table, options: table, get: function): any, any, string?
+---@field get fun(self, tbl: table, key: string): any, any, string? true and the value
+---@field write fun(self, tbl: table, key: string, text: any, options: table?): any, any, string?
 ---@field append fun(self, topic: any, key: any, value: any, options: table?): any, any, string?
 ---@field commit_offsets fun(self, backend: table, list: table[]?): any, any, string?
 ---@field commit fun(self, sync: boolean?): boolean?, any, any, any false after a conflict
 ---@field is_stale fun(self): boolean whether a key that it has read has changed
----@field note_lapse? fun(self, message: string, code: string) replaces unchecked_errors.note
+---@field note_failure? fun(self, message: string, code: string) replaces unchecked_errors.note
 ---@field close fun(self, is_in_use: boolean) discards what was not committed
 
 ---@class sediment.transaction
@@ -72,7 +72,7 @@ local function must(self, done, result, code, method)
 end
 
 -- The second result is the format of its keys, if they need one.
-local function state_of(self, attempt, method, given)
+local function table_of(self, attempt, method, given)
   if attempt.tables[given] ~= nil and not given.closed then return given end
   local kind = getmetatable(given)
   if type(kind) ~= "table" or kind.__name ~= "sediment.table" then
@@ -80,8 +80,8 @@ local function state_of(self, attempt, method, given)
   end
   if not given.log then
     self.calls = self.calls + 1
-    local state, message, code = deferred.resolve(given, method)
-    given = must(self, state, state or message, code)
+    local tbl, message, code = deferred.resolve(given, method)
+    given = must(self, tbl, tbl or message, code)
   end
   if given.closed then usage.raise "use after close: the table is closed" end
   local plain, keys = keyed.unwrap(given)
@@ -94,27 +94,27 @@ local function key_of(keys, key, method)
   return (class.to_key(key, method))
 end
 
----@param state sediment.table
+---@param tbl sediment.table
 ---@param key string|number
 ---@return any value
-function Tx:get(state, key)
+function Tx:get(tbl, key)
   local attempt = attempt_of(self, "get")
-  local real, keys = state_of(self, attempt, "get", state)
+  local real, keys = table_of(self, attempt, "get", tbl)
   if keys or type(key) ~= "string" then key = key_of(keys, key, "get") end
   return (must(self, attempt:get(real, key)))
 end
 
 --- Iterates as table:range does. The commit depends on the part that has been read.
----@param state sediment.table
+---@param tbl sediment.table
 ---@param options? sediment.range_options
 ---@return fun(): string?, any
-function Tx:range(state, options)
+function Tx:range(tbl, options)
   local attempt = attempt_of(self, "range")
-  local real, keys = state_of(self, attempt, "range", state)
+  local real, keys = table_of(self, attempt, "range", tbl)
   if not real.log.has_conditional_append then must(self, transaction.unsupported "range") end
   if keys then options = keyed.bounds(keys, options, "range", 2) end
   options = ordered.options(real, 2, options)
-  local function get(key) return self:get(state, keys and keys.text(key) or key) end
+  local function get(key) return self:get(tbl, keys and keys.text(key) or key) end
   local function open(part)
     local iterate = must(self, attempt:range(real, part, get))
     return function()
@@ -127,71 +127,71 @@ function Tx:range(state, options)
   return keys and keyed.range(keys, options, open) or open(options)
 end
 
-local function write(self, attempt, method, state, key, value, given)
+local function write(self, attempt, method, tbl, key, value, given)
   local keys
-  state, keys = state_of(self, attempt, method, state)
+  tbl, keys = table_of(self, attempt, method, tbl)
   if keys or type(key) ~= "string" then key = key_of(keys, key, method) end
   local done, text, options, change =
-    access.prepare(attempt.signature, state, method, key, value, given)
+    access.prepare(attempt.signature, tbl, method, key, value, given)
   if not done then return nil, text, options end
-  if change then return attempt:modify(state, key, change) end
-  done, text, options = attempt:write(state, key, text, options)
+  if change then return attempt:modify(tbl, key, change) end
+  done, text, options = attempt:write(tbl, key, text, options)
   return done, text, options -- LuaJIT limits the tail calls of a trace.
 end
 
----@param state sediment.table
+---@param tbl sediment.table
 ---@param key string|number
 ---@param value any
 ---@param options? sediment.put_options
 ---@return true
-function Tx:put(state, key, value, options)
-  must(self, write(self, attempt_of(self, "put"), "put", state, key, value, options))
+function Tx:put(tbl, key, value, options)
+  must(self, write(self, attempt_of(self, "put"), "put", tbl, key, value, options))
   return true
 end
 
 --- Like `put`, but ends the transaction with `conflict` if the key is live.
----@param state sediment.table
+---@param tbl sediment.table
 ---@param key string|number
 ---@param value any
 ---@param options? sediment.put_options
 ---@return true
-function Tx:add(state, key, value, options)
-  must(self, write(self, attempt_of(self, "add"), "add", state, key, value, options))
+function Tx:add(tbl, key, value, options)
+  must(self, write(self, attempt_of(self, "add"), "add", tbl, key, value, options))
   return true
 end
 
----@param state sediment.table
+---@param tbl sediment.table
 ---@param key string|number
 ---@param options? sediment.put_options
 ---@return true
-function Tx:delete(state, key, options)
-  must(self, write(self, attempt_of(self, "delete"), "delete", state, key, nil, options))
+function Tx:delete(tbl, key, options)
+  must(self, write(self, attempt_of(self, "delete"), "delete", tbl, key, nil, options))
   return true
 end
 
----@param state sediment.table
+---@param tbl sediment.table
 ---@param key string|number
 ---@param step? number
 ---@param options? { init?: number, ttl?: sediment.ttl }
 ---@return number sum
-function Tx:incr(state, key, step, options)
+function Tx:incr(tbl, key, step, options)
   local attempt = attempt_of(self, "incr")
-  local real, keys = state_of(self, attempt, "incr", state)
-  local sum, message, code = atomic.incr(attempt.modify, attempt, real,
-    key_of(keys, key, "incr"), atomic.incr_arguments(attempt.signature, step, options))
+  local real, keys = table_of(self, attempt, "incr", tbl)
+  local sum, message, code = incr_expire.incr(attempt.modify, attempt, real,
+    key_of(keys, key, "incr"), incr_expire.incr_arguments(attempt.signature, step, options))
   return (must(self, sum, sum or message, code))
 end
 
----@param state sediment.table
+---@param tbl sediment.table
 ---@param key string|number
 ---@param ttl sediment.ttl
 ---@param options? { if_offset?: integer, if_partition?: integer }
 ---@return true
-function Tx:expire(state, key, ttl, options)
+function Tx:expire(tbl, key, ttl, options)
   local attempt = attempt_of(self, "expire")
-  local real, keys = state_of(self, attempt, "expire", state)
-  local done, message, code = atomic.expire(attempt.modify, attempt, real,
-    key_of(keys, key, "expire"), atomic.expiry(attempt.signature, ttl, options))
+  local real, keys = table_of(self, attempt, "expire", tbl)
+  local done, message, code = incr_expire.expire(attempt.modify, attempt, real,
+    key_of(keys, key, "expire"), incr_expire.expiry(attempt.signature, ttl, options))
   must(self, done, message, code, "expire")
   return true
 end
@@ -280,13 +280,13 @@ end
 
 --- Like tx:put or tx:delete, for arguments that are already checked and encoded.
 ---@param tx sediment.transaction
----@param state table
+---@param tbl table
 ---@param key string
 ---@param text? string|number
 ---@param options? table
-function transaction.write(tx, state, key, text, options)
+function transaction.write(tx, tbl, key, text, options)
   local attempt = attempt_of(tx, "put")
-  must(tx, attempt:write(attempt:enlist("put", state), key, text, options))
+  must(tx, attempt:write(attempt:enlist("put", tbl), key, text, options))
 end
 
 --- Calls a method that only the attempts of one backend have.
@@ -359,12 +359,12 @@ end
 
 --- The results of a commit that a table does not show. The code is not `busy` or `timeout`, after
 --- which a caller would repeat the transaction.
----@param state table
+---@param tbl table
 ---@param why any
 ---@return nil, string, string, string
-function transaction.lagging(state, why)
+function transaction.lagging(tbl, why)
   local text = "the transaction was committed, but table %s could not catch up to it: %s"
-  return nil, text:format(state.name, tostring(why)), "stale", "committed"
+  return nil, text:format(tbl.name, tostring(why)), "stale", "committed"
 end
 
 local function pack(ok, ...)
@@ -377,8 +377,8 @@ end
 local split_trace = coroutine.running
 
 local function fail(attempt, message, code)
-  if attempt and attempt.note_lapse then
-    attempt:note_lapse(message, code)
+  if attempt and attempt.note_failure then
+    attempt:note_failure(message, code)
   else
     unchecked_errors.note(message)
   end

@@ -5,18 +5,18 @@ local ordered = require "sediment.table.shared.ordered"
 local ranges = {}
 
 ---@class sediment.transaction.range
----@field state table
+---@field tbl table
 ---@field low string inclusive
 ---@field high? string exclusive; nil if there is no bound
 
 --- Adds an empty range to the list, and returns the function that extends it during an iteration.
 ---@param list sediment.transaction.range[]
----@param state table
+---@param tbl table
 ---@param options sediment.range_options
 ---@return fun(key: string?) advance
-function ranges.track(list, state, options)
+function ranges.track(list, tbl, options)
   local start, stop, reverse, inclusive = ordered.bounds(options)
-  local read = { state = state, low = "", high = "" }
+  local read = { tbl = tbl, low = "", high = "" }
   list[#list + 1] = read
   local first = start and (inclusive and start or start .. "\0") or ""
   return function(key)
@@ -29,7 +29,7 @@ function ranges.track(list, state, options)
 end
 
 local function precedes(a, b)
-  if a.state.name ~= b.state.name then return less(a.state.name, b.state.name) end
+  if a.tbl.name ~= b.tbl.name then return less(a.tbl.name, b.tbl.name) end
   return less(a.low, b.low)
 end
 
@@ -41,11 +41,11 @@ function ranges.merged(list)
   table.sort(list, precedes)
   for _, read in ipairs(list) do
     local last = merged[#merged]
-    local is_same_topic = last and last.state.name == read.state.name
+    local is_same_topic = last and last.tbl.name == read.tbl.name
     if is_same_topic and not less(last.high or read.low, read.low) then
       if last.high and (not read.high or less(last.high, read.high)) then last.high = read.high end
     elseif not read.high or less(read.low, read.high) then
-      merged[#merged + 1] = { state = read.state, low = read.low, high = read.high }
+      merged[#merged + 1] = { tbl = read.tbl, low = read.low, high = read.high }
     end
   end
   return merged

@@ -3,12 +3,12 @@
 --
 -- A table hides a key from its deadline on, so the dict's expiry is part of the value. The record's
 -- deadline is later, which leaves get_stale something to read.
-local atomic = require "sediment.table.rules.atomic"
 local core = require "sediment.core"
 local encoding = require "resty.sediment.dict.encoding"
 local expired = require "sediment.metadata.expired"
 local room = require "resty.sediment.dict.room"
 local storage = require "resty.sediment.dict.storage"
+local table_write = require "sediment.table.write"
 
 local operations = {}
 
@@ -40,7 +40,7 @@ local function stored(handle, kind, expires, flags, payload)
 end
 
 local function modify(handle, key, decide, options)
-  local done, message, code = atomic.modify(handle.tbl, key, decide, options)
+  local done, message, code = table_write.read_modify_write(handle.tbl, key, decide, options)
   if message and not done then must(nil, message, code) end
 end
 

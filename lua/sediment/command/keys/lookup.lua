@@ -106,7 +106,7 @@ local function read(self, read_file, wants)
   for _, list in pairs(self.found) do
     for i = #list, 1, -1 do
       local place = require_that(self.places[list[i].partition])
-      if versions.is_expired(list[i], place.start, place.floor) then table.remove(list, i) end
+      if versions.is_cleaned_up(list[i], place.start, place.floor) then table.remove(list, i) end
     end
   end
 end

@@ -174,7 +174,7 @@ local function check_read(tx, list, read, cache)
     transaction.call(tx, "depend_on_key", read.tbl, read.key, ended_at)
     return fail_if_changed(CHANGED, changed_key(list, read, cache), read.tbl)
   end
-  transaction.call(tx, "depend_on_range", { state = read.tbl, low = read.low, high = read.high })
+  transaction.call(tx, "depend_on_range", { tbl = read.tbl, low = read.low, high = read.high })
   fail_if_changed(CHANGED, changed_in_range(list, read, cache), read.tbl)
 end
 

@@ -2,7 +2,7 @@
 local check = require "sediment.base.check"
 local core = require "sediment.core"
 local internal_topics = require "sediment.job.internal_topics"
-local keyed = require "sediment.table.values.keyed"
+local keyed = require "sediment.table.values.key_format"
 local unchecked_errors = require "sediment.job.output.unchecked_errors"
 local partitioner = require "sediment.topic.partitioner"
 local callback_writes = require "sediment.job.output.callback_writes"

@@ -87,7 +87,7 @@ function Attempt:append(topic, ...)
   return topic:append(...)
 end
 
-function Attempt:note_lapse(message, code)
+function Attempt:note_failure(message, code)
   unchecked_errors.note(self.outbox, "transaction", nil, message, code)
 end
 
@@ -111,7 +111,7 @@ local function depend(self, use)
     add(condition, condition.is_in_range or target.versions[key])
   end
   for _, range in ipairs(ranges.merged(use.ranges)) do
-    add({ tbl = range.state, since = use.since, low = range.low, high = range.high }, true)
+    add({ tbl = range.tbl, since = use.since, low = range.low, high = range.high }, true)
   end
   if is_written or outbox.owns_tables then target.is_written = true end
 end

@@ -26,7 +26,8 @@ function cut.take(tbl, count, position_of)
   local positions, taken_ms = {}, core.monotonic_ms()
   for p = 0, count - 1 do positions[p + 1] = position_of(p) or 0 end
   local is_required = tbl.log.is_atomic(tbl.store)
-  local patience_ms = has_failed[tbl] and not is_required and RETRY_MS or PATIENCE_MS
+  local patience_ms = PATIENCE_MS
+  if has_failed[tbl] and not is_required then patience_ms = RETRY_MS end
   local found, log_ends = resume(tbl, tbl.log.boundary(tbl.topic, positions, patience_ms))
   if not found then
     if is_required then failures.transient("busy", NO_BOUNDARY:format(tbl.name)) end

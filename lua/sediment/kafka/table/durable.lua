@@ -1,5 +1,5 @@
 -- Keeps the durable copy of an offline table (csrc/table/fallback.h) reasonably recent.
-local steps = require "sediment.table.shared.steps"
+local steps = require "sediment.table.shared.update_steps"
 
 local durable = {}
 

@@ -8,9 +8,9 @@ local core = require "sediment.core"
 local failures = require "sediment.table.update.failures"
 local run_round = require "sediment.table.update.round"
 local same_log = require "sediment.table.update.same_log"
-local samples = require "sediment.kafka.table.samples"
-local steps = require "sediment.table.shared.steps"
-local sync = require "sediment.table.update.sync"
+local fingerprints = require "sediment.kafka.table.fingerprints"
+local steps = require "sediment.table.shared.update_steps"
+local sync = require "sediment.table.update.partition_sync"
 
 local shared = {}
 
@@ -84,7 +84,7 @@ local function apply_all(reader, round, p, last, hash)
   while true do
     local offset, key, value, timestamp, headers = reader:next()
     if not offset then
-      must(nil, key, value)
+      failures.check_read(key, value)
       return must(reader:position())
     end
     if offset == last and round.tbl.map:hash(key, value, timestamp) ~= hash then
@@ -126,7 +126,7 @@ end
 local function differs_from_samples(round, count)
   local tbl = round.tbl
   if tbl.is_sampled then return false end
-  local differs = samples.differ_from_file(tbl, count, round.build)
+  local differs = fingerprints.differ_from_file(tbl, count, round.build)
   tbl.is_sampled = true
   return differs
 end

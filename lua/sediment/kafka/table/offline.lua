@@ -13,7 +13,7 @@ local kafka_core = require "sediment.kafka.core"
 local open_shared = require "sediment.table.shared"
 local outage = require "sediment.kafka.outage"
 local snapshots = require "sediment.kafka.table.snapshots"
-local keyed = require "sediment.table.values.keyed"
+local keyed = require "sediment.table.values.key_format"
 local state_table = require "sediment.table"
 local transient = require "sediment.base.transient"
 

@@ -4,7 +4,7 @@ local backend = require "sediment.table.backend"
 local core = require "sediment.core"
 local position = require "sediment.topic.position"
 local same_log = require "sediment.table.update.same_log"
-local samples = require "sediment.kafka.table.samples"
+local table_fingerprints = require "sediment.kafka.table.fingerprints"
 
 local header = {}
 
@@ -13,7 +13,7 @@ local PATTERN = "^table of a cluster, ([12])\n(%d+) ([^\n]*)\n(.*)$"
 local NONE = {}
 
 local function fingerprint_at(tbl, p, offset)
-  return samples.first_in(tbl, { p = p, from = offset, to = offset + 1 })
+  return table_fingerprints.first_in(tbl, { p = p, from = offset, to = offset + 1 })
 end
 
 local function position_in(tbl, p, sampled)
@@ -29,7 +29,7 @@ end
 ---@param tbl table
 ---@return string
 function header.write(tbl)
-  local sampled, words = tbl.topic_id and NONE or samples.take(tbl), {}
+  local sampled, words = tbl.topic_id and NONE or table_fingerprints.take(tbl), {}
   for p = 0, tbl.partitions - 1 do
     words[p + 1] = position.encode(position_in(tbl, p, sampled[p] or NONE))
   end

@@ -30,7 +30,8 @@ local function lead(tbl, work)
   tbl.read_update = update
   local ok, done, message, code = pcall(work, tbl)
   if tbl.read_update == update then tbl.read_update = false end
-  update.is_over, update.results = true, ok and { done, message, code } or nil
+  update.is_over = true
+  if ok then update.results = { done, message, code } end
   if update.has_waiters then tbl.scheduler:notify() end
   if not ok then error(done, 0) end
   return done, message, code
@@ -59,8 +60,9 @@ function concurrent_reads.update(tbl, work)
     await(tbl, update)
     if is_closed(tbl) then return backend.closed() end
     local results = update.results
-    if results and (update ~= earlier or transient.is_outage(results[3])) then
-      return results[1], results[2], results[3]
+    if results then
+      local done, message, code = results[1], results[2], results[3]
+      if update ~= earlier or transient.is_outage(code) then return done, message, code end
     end
   end
 end

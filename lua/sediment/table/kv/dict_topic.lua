@@ -1,5 +1,5 @@
 -- The marker file of a topic that holds a shared dict (docs/format.md). Other readers see the
--- dict's encoded values, so they warn of such a topic.
+-- dict's encoded values, so they warn of such a topic, and `sediment put` rejects it.
 local core = require "sediment.core"
 
 local dict_topic = {}
@@ -32,7 +32,7 @@ function dict_topic.is_read_by(tbl)
   return not tbl.log.waits_on_network and dict_topic.is_marked(tbl.store, tbl.name, tbl.topic)
 end
 
---- Only warnings depend on the marker, so a failure is ignored. The next open tries again.
+--- The dict itself does not need the marker, so a failure is ignored. The next open tries again.
 ---@param tbl table the dict's
 function dict_topic.mark(tbl)
   if dict_topic.is_read_by(tbl) then return end

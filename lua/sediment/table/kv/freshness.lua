@@ -1,12 +1,12 @@
 -- Brings a table of store:kv up to date before a read. It calls no on_change, so a read never runs
 -- the program's callbacks, and `update` still reports every change.
-local Batch = require "sediment.table.kv.batch"
+local Batch = require "sediment.table.kv.job_batch"
 local Scheduler = require "sediment.scheduler"
 local backend = require "sediment.table.backend"
 local concurrent_reads = require "sediment.table.kv.concurrent_reads"
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
-local kv_topic = require "sediment.table.kv.topic"
+local kv_topic = require "sediment.table.kv.current_topic"
 local same_log = require "sediment.table.update.same_log"
 local transient = require "sediment.base.transient"
 

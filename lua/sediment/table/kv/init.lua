@@ -2,7 +2,7 @@
 local Scheduler = require "sediment.scheduler"
 local check = require "sediment.base.check"
 local deferred = require "sediment.topic.deferred"
-local deferred_table = require "sediment.table.kv.deferred"
+local deferred_table = require "sediment.table.kv.before_fork"
 local dict_topic = require "sediment.table.kv.dict_topic"
 local retention = require "sediment.table.rules.retention"
 local table_options = require "sediment.table.options"

@@ -7,9 +7,9 @@
 -- Callbacks may raise or yield. They therefore run before anything changes, except on_change,
 -- which runs after everything has. After each, the update checks that it still has the lock.
 local core = require "sediment.core"
-local expiry = require "sediment.table.rules.expiry"
+local expiry = require "sediment.table.rules.expiry_events"
 local failures = require "sediment.table.update.failures"
-local invalidation = require "sediment.table.memory.invalidation"
+local edited_values = require "sediment.table.memory.edited_values"
 local lookahead = require "sediment.table.memory.lookahead"
 local origins = require "sediment.table.memory.origins"
 local partitioner = require "sediment.topic.partitioner"
@@ -63,12 +63,13 @@ end
 ---@return integer?
 function contents.forgotten_in(tbl, key, p, timestamp)
   local home = timestamp < tbl.forgotten_ms and home_of(tbl, key)
-  return home ~= p and home or nil
+  if not home or home == p then return nil end
+  return home
 end
 
 local function prepare(tbl, key, text, p, offset)
   local value = text
-  invalidation.try_restore(tbl, key)
+  edited_values.try_restore(tbl, key)
   if text ~= nil and tbl.decode then value = tbl.decode(text, key, p, offset) end
   if tbl.indexes then table_index.look(tbl.indexes, key, value) end
   return value
@@ -156,8 +157,8 @@ end
 
 local function list_with(tbl, key, version)
   local p = version.partition
-  local is_expired = versions.is_expired(version, 0, tbl.floors[p] or -1)
-  return versions.replace(contents.versions(tbl, key), p, not is_expired and version or nil)
+  if versions.is_cleaned_up(version, 0, tbl.floors[p] or -1) then version = nil end
+  return versions.replace(contents.versions(tbl, key), p, version)
 end
 
 local function advance(tbl, p, offset)
@@ -177,7 +178,10 @@ local function version_of(p, text, offset, timestamp)
 end
 
 -- Whether a list of versions says more than the key's value does.
-local function is_needed(list, value) return list[2] ~= nil or list[1] ~= nil and value == nil end
+local function is_needed(list, value)
+  if value == nil then return list[1] ~= nil end
+  return list[2] ~= nil
+end
 
 -- A value that cannot be decoded stops the table, unless something later replaces it.
 local function skip_malformed(update, key, version, failure)
@@ -259,7 +263,8 @@ function contents.recover(update, p, key, text, offset, timestamp, deadline)
     return true
   end
   if known and known.offset == offset then
-    if tbl.has_lossy_values and text and contents.locate(tbl, key) == p then
+    local may_be_lossy = tbl.has_lossy_values and text
+    if may_be_lossy and contents.locate(tbl, key) == p then
       tbl.values[key], tbl.texts[key] = tbl.decode(text, key, p, offset), text
     end
     if not known.value then set_versions(tbl, key, tbl.versions[key], known) end

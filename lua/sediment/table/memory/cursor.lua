@@ -10,6 +10,12 @@ Cursor.__index = Cursor
 -- Their expiries are counted, and reported first.
 local CHANGES_MAX = 10000
 
+-- The report of an absent key stands for its last expiry.
+local function has_expiry_to_report(tbl, key, expiries)
+  if tbl.values[key] == nil then return expiries > 1 end
+  return expiries > 0
+end
+
 local function change_of(tbl, key, value)
   if value == nil then return { key } end
   local offset, _, p = origins.get(tbl.origins, tbl.values, key)
@@ -48,9 +54,7 @@ function Cursor:next()
   local change = self.changes[self.first]
   if not change or published.view(self.tbl) then return nil end
   local expiries = self.noted[change]
-  -- The report of an absent key stands for its last expiry.
-  local implied = expiries and self.tbl.values[change] == nil and 1 or 0
-  if expiries and expiries > implied then
+  if expiries and has_expiry_to_report(self.tbl, change, expiries) then
     self.noted[change] = expiries - 1
     return true, change
   end

@@ -6,7 +6,7 @@
 local contents = require "sediment.table.memory.contents"
 local core = require "sediment.core"
 local failures = require "sediment.table.update.failures"
-local isolation = require "sediment.table.update.isolation"
+local isolation = require "sediment.table.update.callback_isolation"
 local lock = require "sediment.table.update.lock"
 local origins = require "sediment.table.memory.origins"
 local published = require "sediment.table.memory.published"
@@ -14,7 +14,7 @@ local reclaimed = require "sediment.table.memory.reclaimed"
 local record_size = require "sediment.topic.record_size"
 local run_round = require "sediment.table.update.round"
 local same_log = require "sediment.table.update.same_log"
-local sync = require "sediment.table.update.sync"
+local sync = require "sediment.table.update.partition_sync"
 local table_snapshot = require "sediment.table.memory.snapshot"
 local versions = require "sediment.table.rules.versions"
 
@@ -38,10 +38,6 @@ end
 
 -- ---- reading ----
 
-local function differs(last, key, value, timestamp)
-  return last.key ~= key or last.value ~= value or last.timestamp ~= timestamp
-end
-
 local function apply_all(update, p, reader, is_mark)
   local tbl, next_record = update.tbl, reader.next
   local position, seen, last, prefix = tbl.positions[p] or 0, tbl.seen[p], tbl.last[p], tbl.prefix
@@ -51,11 +47,12 @@ local function apply_all(update, p, reader, is_mark)
     local offset, key, value, timestamp, headers = next_record(reader)
     if update.is_over then lock.check(update) end
     if not offset then
-      must(nil, key, value)
+      failures.check_read(key, value)
       return true
     end
     if tbl.pace then lock.pace(update, record_size(key, value, headers)) end
-    if last and offset == last.offset and differs(last, key, value, timestamp) then
+    local is_read_again = last and offset == last.offset
+    if is_read_again and not same_log.is_same_record(last, key, value, timestamp) then
       return restart_in_new_topic(tbl)
     end
     local is_wanted = key ~= nil and (not prefix or key:sub(1, #prefix) == prefix)
@@ -113,12 +110,17 @@ local function recall_snapshot(update)
 end
 
 local function has_callbacks(tbl)
-  return not not (tbl.decode or tbl.on_change or tbl.cursors or tbl.indexes)
+  if tbl.decode or tbl.indexes then return true end
+  if tbl.on_change or tbl.cursors then return true end
+  return false
 end
 
 local function can_load(tbl)
-  if has_callbacks(tbl) or tbl.pace or tbl.prefix or not tbl.log.load then return false end
-  return tbl.live == 0 and tbl.partitions == 1 and not next(tbl.versions)
+  if not tbl.log.load then return false end
+  if has_callbacks(tbl) then return false end
+  if tbl.pace or tbl.prefix then return false end
+  local is_empty = tbl.live == 0 and not next(tbl.versions)
+  return is_empty and tbl.partitions == 1
 end
 
 -- ---- dropping keys ----
@@ -137,7 +139,7 @@ local function sweep(update, p)
     if not seen[key] and not tbl.versions[key] then contents.drop(update, key, p) end
   end
   drop_versions(update, p, function(key, version)
-    return not seen[key] or versions.is_expired(version, 0, tbl.floors[p] or -1)
+    return not seen[key] or versions.is_cleaned_up(version, 0, tbl.floors[p] or -1)
   end)
   tbl.seen[p] = nil
 end
@@ -160,7 +162,7 @@ local function expire(update, p, start, floor)
     tbl.unsaved = true
   end
   drop_versions(update, p, function(_, version)
-    return versions.is_expired(version, start, floor)
+    return versions.is_cleaned_up(version, start, floor)
   end)
   tbl.starts[p], tbl.floors[p] = math.max(start, tbl.starts[p]), floor
   return true
@@ -228,15 +230,22 @@ function follower.rebuild(update, p, bounds, why)
 
   local has_keys = origins.rows(tbl.origins, p).size > 0 or next(tbl.versions) ~= nil
   local is_bulk = can_load(tbl)
-  tbl.seen[p], tbl.unsaved = has_keys and not is_bulk and {} or nil, true
+  local needs_sweep = has_keys and not is_bulk
+  tbl.seen[p], tbl.unsaved = nil, true
+  if needs_sweep then tbl.seen[p] = {} end
   -- A mark takes memory for all keys, so a table of a prefix starts with an ordinary read.
-  local is_first_of_prefix = tbl.prefix and not has_keys and not tbl.positions[p]
+  local is_first_read = not (has_keys or tbl.positions[p])
+  local is_first_of_prefix = tbl.prefix and is_first_read
   local is_mark = has_callbacks(tbl) or not is_first_of_prefix
   update.needs_successors = true
   if not read(update, p, bounds.start, is_mark, is_bulk and load or apply_all) then return false end
 
   -- The mark has not seen the values that a purged tombstone deleted, so it has missed nothing.
-  tbl.checked[p] = is_mark and tbl.positions[p] or math.max(bounds.start, bounds.purge_floor + 1)
+  if is_mark then
+    tbl.checked[p] = tbl.positions[p]
+  else
+    tbl.checked[p] = math.max(bounds.start, bounds.purge_floor + 1)
+  end
   tbl.starts[p] = bounds.start
   update.start, update.log_end = bounds.start, bounds.log_end
   return true
@@ -257,8 +266,10 @@ end
 function follower.read(update, p, bounds)
   local tbl = update.tbl
   local last, from = tbl.last[p], tbl.positions[p]
-  if last then tbl.verified_ms = core.monotonic_ms() end
-  if last and last.offset >= bounds.start then from = last.offset end
+  if last then
+    tbl.verified_ms = core.monotonic_ms()
+    if last.offset >= bounds.start then from = last.offset end
+  end
   update.log_end = bounds.log_end
   if bounds.start > tbl.starts[p] then update.needs_successors = true end
   return read(update, p, from, false, apply_all)
@@ -279,7 +290,8 @@ function follower.finish(update, p, bounds, began_ms)
   local must_verify = tbl.last[p] and same_log.is_due(tbl)
   if must_verify and not follower.read(update, p, bounds) then return false end
   -- What lies past the position, such as an open transaction, is not to be waited for.
-  tbl.ends[p] = math.max(tbl.positions[p], cut.log_ends and cut.log_ends[p + 1] or update.log_end)
+  local end_at_cut = cut.log_ends and cut.log_ends[p + 1]
+  tbl.ends[p] = math.max(tbl.positions[p], end_at_cut or update.log_end)
   tbl.read_at[p] = cut.taken_ms or began_ms
   if drop_removed_keys(update, p, bounds.purge_floor) then return true end
   tbl.starts[p] = nil
@@ -299,7 +311,8 @@ end
 
 local function read_partitions(update)
   local tbl = update.tbl
-  published.retain(tbl, has_callbacks(tbl) or tbl.pace ~= false or tbl.log.waits_on_network)
+  local may_yield = tbl.pace ~= false or tbl.log.waits_on_network
+  published.retain(tbl, has_callbacks(tbl) or may_yield)
   local ok, done, message, code = pcall(run_round, update, follower)
   if ok and done then return true end
   if not update.is_over then published.after_failure(tbl, not ok) end
@@ -318,7 +331,10 @@ return function(update)
   if tbl.time then return 0 end
   local before, summary = tbl.changes, tbl.log.bounds_sum(tbl.topic) or false
   local is_current = summary and summary == tbl.summary
-  if is_current and not (tbl.searches and reclaimed.is_due(tbl)) then return 0 end
+  if is_current then
+    local is_search_due = tbl.searches and reclaimed.is_due(tbl)
+    if not is_search_due then return 0 end
+  end
   tbl.summary = false
   if read_partitions(update) then
     tbl.summary = summary

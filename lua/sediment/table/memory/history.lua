@@ -38,7 +38,8 @@ end
 
 local function add(query, found, p, offset, key, value, timestamp, headers)
   local prefix = query.tbl.prefix
-  if not key or prefix and key:sub(1, #prefix) ~= prefix then return end
+  if not key then return end
+  if prefix and key:sub(1, #prefix) ~= prefix then return end
   if is_needed(query, key, value) then
     found.records[key] = {
       partition = p, offset = offset, timestamp = timestamp, value = value,
@@ -56,7 +57,7 @@ local function scan(reader, query, p, start)
   local expected, pace = start, query.tbl.pace
   while true do
     local offset, key, value, timestamp, headers = reader:next()
-    if not offset then must(nil, key, value) end
+    if not offset then failures.check_read(key, value) end
     found.position = offset or reader:position() or expected
     if found.position > expected then found.has_gap = true end
     if not offset then return found end
@@ -76,10 +77,13 @@ end
 local function estimate_cleaning(query, found)
   local config = must(query.tbl.topic:config())
   if not tostring(config["cleanup.policy"]):find "compact" then return -1, 0 end
+  local floor, cleaned_end = -1, math.huge
   local has_gap_after = found.adjacent ~= found.last + 1 and found.position > found.last + 1
+  if has_gap_after then floor = math.huge end
   local later_age_ms = query.now - (found.later_time or query.now)
   local is_protected = later_age_ms < config["min.compaction.lag.ms"]
-  return has_gap_after and math.huge or -1, is_protected and found.later or math.huge
+  if is_protected then cleaned_end = found.later end
+  return floor, cleaned_end
 end
 
 -- Says what may have removed a record that the state needs.
@@ -131,7 +135,8 @@ function history.read(tbl, count, time, now)
   query.skips_values = true
   for _, p in ipairs(again) do read_partition(query, p) end
   for key, version in pairs(winners) do
-    if not version.value or (version.deadline or math.huge) <= time then winners[key] = nil end
+    local had_expired = version.deadline and version.deadline <= time
+    if had_expired or not version.value then winners[key] = nil end
   end
   return winners, positions
 end

@@ -19,7 +19,7 @@ local failures = require "sediment.table.update.failures"
 local history = require "sediment.table.memory.history"
 local idle_poller = require "sediment.table.update.idle_poller"
 local iterator = require "sediment.table.memory.iterator"
-local invalidation = require "sediment.table.memory.invalidation"
+local edited_values = require "sediment.table.memory.edited_values"
 local lookahead = require "sediment.table.memory.lookahead"
 local origins = require "sediment.table.memory.origins"
 local published = require "sediment.table.memory.published"
@@ -71,7 +71,7 @@ end
 
 local function value_of(self, key, instant)
   local old = self.before and published.entry(self, key)
-  if self.edited[key] and not old then invalidation.restore(self, key) end
+  if self.edited[key] and not old then edited_values.restore(self, key) end
   local value, deadline = self.values[key], self.origins.deadlines[key]
   if old then value, deadline = old.value, old.deadline
   elseif value == nil and self.saved then value, deadline = saved_value(self, key) end
@@ -98,7 +98,7 @@ local function entry(self, key, is_private, instant)
   local offset, timestamp, p
   if old then offset, timestamp, p, deadline = old.offset, old.timestamp, old.partition, old.deadline
   else offset, timestamp, p = origins.get(self.origins, self.values, key) end
-  if is_private and type(value) == "table" then value = invalidation.copy(self, key, value, old, p, offset) end
+  if is_private and type(value) == "table" then value = edited_values.copy(self, key, value, old, p, offset) end
   if offset ~= origins.UNKNOWN then return value, offset, timestamp, p, deadline end
   if self.is_inside(self) then errors.fail("busy", lock.TAKEN) end
   self.starts[p], self.summary = nil, false
@@ -155,7 +155,7 @@ end
 -- ---------------------------------------------------------------------------------------------------------------- for table/write.lua
 
 local function before_write(self, key)
-  if self.decode then invalidation.mark(self, key) end
+  if self.decode then edited_values.mark(self, key) end
   if self.time then return PAST_STATE, "readonly" end
   if self.is_readonly then return self.is_readonly, "readonly" end
   if self.prefix and key:sub(1, #self.prefix) ~= self.prefix then return "the key does not start with the table's prefix", "readonly" end
@@ -219,7 +219,7 @@ function Table:snapshot()
   if self.no_snapshots then return nil, self.no_snapshots, "unsupported" end
   self.scheduler:mode("snapshot", "work", 2)
   if not self.snapshot_name then error("snapshot: the table was opened without the option snapshot", 2) end
-  if not lock.holder(self) then invalidation.restore_all(self) end
+  if not lock.holder(self) then edited_values.restore_all(self) end
   return lock.take(self, save)
 end
 
@@ -256,7 +256,7 @@ local function save_at_close(self)
   table_snapshot.settle(self, true)
   if self.closed or not (self.snapshot_name and self.unsaved and self.scheduler:allows "work") then return true end
   if self.life.closed then return nil, "no snapshot was written: the store was closed before the table", "closed" end
-  if not lock.holder(self) then pcall(invalidation.restore_all, self) end
+  if not lock.holder(self) then pcall(edited_values.restore_all, self) end
   return lock.take(self, save)
 end
 

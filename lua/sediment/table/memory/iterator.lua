@@ -1,6 +1,6 @@
 -- Iterates over keys of an in-memory table that may change during the loop.
 local deadlines = require "sediment.table.rules.deadlines"
-local invalidation = require "sediment.table.memory.invalidation"
+local edited_values = require "sediment.table.memory.edited_values"
 local published = require "sediment.table.memory.published"
 
 local function remaining(set, before, visited, count)
@@ -44,7 +44,7 @@ return function(tbl, set, prefix, counter, name, place)
       is_done = key == nil
       if key ~= nil and (length == 0 or key:sub(1, length) == prefix) then
         local old = tbl.before and published.entry(tbl, key)
-        if tbl.edited[key] and not old then invalidation.restore(tbl, key) end
+        if tbl.edited[key] and not old then edited_values.restore(tbl, key) end
         local deadline, value = tbl.origins.deadlines[key], tbl.values[key]
         local is_member = set[key] ~= nil
         if old then

@@ -36,9 +36,11 @@ end
 local function unread_versions(update, p)
   local tbl, found = update.tbl, {}
   local from = tbl.log.bounds(tbl.topic, p)
-  if from and tbl.starts[p] then from = math.max(from, tbl.positions[p] or 0) end
-  local reader = from and tbl.log.reader(tbl.topic, p, from, false)
-  if reader then failures.with_reader(reader, collect, update, p, found) end
+  if from then
+    if tbl.starts[p] then from = math.max(from, tbl.positions[p] or 0) end
+    local reader = tbl.log.reader(tbl.topic, p, from, false)
+    if reader then failures.with_reader(reader, collect, update, p, found) end
+  end
   lock.check(update)
   return found
 end

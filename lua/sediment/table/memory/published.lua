@@ -127,7 +127,7 @@ function published.entry(tbl, key, with_origin)
   if not before then return nil end
   local entry = published.entries(before)[key]
   if not entry or entry == ABSENT then return entry end
-  local must_decode = entry.is_edited and entry.text -- invalidation.lua
+  local must_decode = entry.is_edited and entry.text -- edited_values.lua
   if (with_origin or must_decode) and not entry.offset then locate_loaded(tbl, before) end
   if must_decode then
     entry.value, entry.is_edited = tbl.decode(entry.text, key, entry.partition, entry.offset), nil
@@ -141,7 +141,9 @@ end
 ---@param place? any
 ---@return boolean
 function published.is_member(entry, name, place)
-  return entry.value ~= nil and (not name or index_keys.has(entry.places[name], place))
+  if entry.value == nil then return false end
+  if not name then return true end
+  return index_keys.has(entry.places[name], place)
 end
 
 --- Corrects the present size of a group of an index.

@@ -4,7 +4,7 @@
 --
 -- The record lies at or below the purge floor, which need not have moved. So the table keeps going
 -- round its keys, a bounded number in each second.
-local expiry = require "sediment.table.rules.expiry"
+local expiry = require "sediment.table.rules.expiry_events"
 local lock = require "sediment.table.update.lock"
 local lookahead = require "sediment.table.memory.lookahead"
 local origins = require "sediment.table.memory.origins"
@@ -35,16 +35,21 @@ function reclaimed.is_due(tbl)
   return false
 end
 
+-- Whether the key has expired, and its record is still the one at that offset.
+local function is_overdue(tbl, key, offset)
+  if not expiry.has_passed(tbl, tbl.origins.deadlines[key]) then return false end
+  return origins.get(tbl.origins, tbl.values, key) == offset
+end
+
 local function step(tbl, p, search)
   local rows, fetches = origins.rows(tbl.origins, p), 0
-  local first = search.row <= rows.size and search.row or 1
+  local first = search.row
+  if first > rows.size then first = 1 end
   for row = first, math.min(rows.size, first + 3 * ROWS), 3 do
     local key, offset = rows[row], rows[row + 1]
     search.row = row + 3
-    local is_overdue = key and offset <= search.floor
-      and expiry.has_passed(tbl, tbl.origins.deadlines[key])
-      and origins.get(tbl.origins, tbl.values, key) == offset
-    if is_overdue then
+    local may_be_purged = key and offset <= search.floor
+    if may_be_purged and is_overdue(tbl, key, offset) then
       if lookahead.fetch(tbl, key, p, offset) == false then return true end
       fetches = fetches + 1
       if fetches == FETCHES then break end

@@ -27,7 +27,8 @@ local SCRIPT = "its policy script '%s' can delete segments"
 local function limit(config, name)
   if not tostring(config["cleanup.policy"]):find "delete" then return nil end
   local n = tonumber(config[name])
-  if n and n >= 0 and n < FOREVER_MS then return n end
+  if not n then return nil end
+  if n >= 0 and n < FOREVER_MS then return n end
   return nil
 end
 
@@ -49,7 +50,8 @@ local function exceeded_limit(limits, life_ms)
 end
 
 local function script_can_delete(store, name)
-  local text = name and store:policy(name)
+  if not name then return false end
+  local text = store:policy(name)
   if not (text and text:lower():find "delete") then return false end
   local loads, _, has_segment = core.check_policy(name, text)
   return not loads or has_segment
@@ -142,7 +144,9 @@ local function life_of(tbl, options)
   local is_valid, deadline = pcall(deadlines.of, options, now)
   if not is_valid then return 0 end
   local timestamp = tonumber(check.position(options.timestamp) or now) or now
-  return (deadline or HUGE) - (timestamp >= 0 and timestamp or now)
+  if not deadline then return HUGE end
+  if timestamp >= 0 then return deadline - timestamp end
+  return deadline - now
 end
 
 --- The same for a write with options.
@@ -151,8 +155,12 @@ end
 ---@param ttl_ms? integer that of the options
 function retention.note_write(tbl, options, ttl_ms)
   if tbl.longest_life_ms == HUGE then return end
-  local has_own_times = options.timestamp or options.headers and not ttl_ms
-  retention.note_life(tbl, has_own_times and life_of(tbl, options) or ttl_ms or HUGE)
+  local may_have_deadline_header = options.headers and not ttl_ms
+  if options.timestamp or may_have_deadline_header then
+    retention.note_life(tbl, life_of(tbl, options))
+  else
+    retention.note_life(tbl, ttl_ms or HUGE)
+  end
 end
 
 --- The result of table:ttl for a key that has a value.

@@ -45,8 +45,9 @@ function Uncommitted:note(key, is_absent)
   local was_listed, sorted = self.is_absent[key] == false, self.sorted
   if not self.ranks[key] then self.ranks[key], self.count = self.count + 1, self.count + 1 end
   self.is_absent[key] = is_absent
-  if sorted and was_listed and is_absent then sorted:remove(key) end
-  if sorted and not (was_listed or is_absent) then sorted:add(key) end
+  if not sorted then return end
+  if was_listed and is_absent then sorted:remove(key) end
+  if not (was_listed or is_absent) then sorted:add(key) end
 end
 
 local function sorted_keys(self)

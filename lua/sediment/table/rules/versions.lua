@@ -54,8 +54,10 @@ end
 ---@param start integer
 ---@param purge_floor integer
 ---@return boolean
-function versions.is_expired(version, start, purge_floor)
-  return version.offset < start or (not version.value and version.offset <= purge_floor)
+function versions.is_cleaned_up(version, start, purge_floor)
+  if version.offset < start then return true end
+  local is_tombstone = not version.value
+  return is_tombstone and version.offset <= purge_floor
 end
 
 return versions

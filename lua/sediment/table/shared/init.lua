@@ -13,13 +13,12 @@ local fields = require "sediment.table.fields"
 local freshness = require "sediment.table.kv.freshness"
 local idle_poller = require "sediment.table.update.idle_poller"
 local iterator = require "sediment.table.shared.iterator"
-local kv_topic = require "sediment.table.kv.topic"
+local kv_topic = require "sediment.table.kv.current_topic"
 local on_change = require "sediment.table.shared.changes.on_change"
 local overflow = require "sediment.table.shared.overlay.overflow"
-local peers = require "sediment.table.shared.peers"
 local retention = require "sediment.table.rules.retention"
 local background = require "sediment.table.update.background"
-local steps = require "sediment.table.shared.steps"
+local steps = require "sediment.table.shared.update_steps"
 local update_overlay = require "sediment.table.shared.overlay.follower"
 local watcher = require "sediment.table.watcher"
 
@@ -80,8 +79,10 @@ end
 
 local function can_use_saved_file(self)
   local map = self.map
-  if not (self.offline and map) or self.source == map then return false end
-  return map:count() and (not self.ordered or map:is_ordered())
+  if not (self.offline and map) then return false end
+  if self.source == map then return false end
+  if not map:count() then return false end
+  return not self.ordered or map:is_ordered()
 end
 
 -- For a read that has found its source unusable. An offline table prefers an older state to the
@@ -95,18 +96,20 @@ end
 -- Other processes may have changed the table even if this one cannot, so on_change runs regardless.
 local function refresh(self, finish)
   local done, message, code = catch_up(self, finish)
-  local calls, is_interrupted = 0, code == "busy" or code == "closed"
-  if self.feed and self.source and not is_interrupted then calls = on_change.report(self) end
+  local is_interrupted = code == "busy" or code == "closed"
+  local can_report, calls = self.feed and self.source, 0
+  if can_report and not is_interrupted then calls = on_change.report(self) end
   if not done then return nil, message, code end
   return calls
 end
 
 local function update(self, finish)
   local calls, message, code = refresh(self, finish)
-  if not calls or self.closed or self.life.closed then return calls, message, code end
+  if not calls or backend.is_closed(self) then return calls, message, code end
   local changes = self.unreported
   self.unreported, self.changes = 0, self.changes + changes
-  return math.max(calls, changes + (self.writable and self.map:changes() or 0))
+  local in_file = self.writable and self.map:changes()
+  return math.max(calls, changes + (in_file or 0))
 end
 
 -- Reads raise their failures, because nil would mean that the key is absent.
@@ -205,7 +208,8 @@ end
 
 local function run_update(self)
   local changes, message, code = update(self, not self.scheduler.host.spawn)
-  if not (changes and self.feed and self.feed.has_missed) then return changes, message, code end
+  local has_missed = self.feed and self.feed.has_missed
+  if not (changes and has_missed) then return changes, message, code end
   self.feed.has_missed = false
   return watcher.resync(self)
 end
@@ -299,7 +303,8 @@ end
 local function forgotten_in(self, key, p, timestamp)
   if self.source ~= self.map and not self.source.base then return nil end
   local may_have, home = self.map:may_have_forgotten(key, p, timestamp)
-  return may_have and home or nil
+  if not may_have then return nil end
+  return home
 end
 
 -- Readers keep the old contents until the new ones are complete.
@@ -362,6 +367,25 @@ local function start_saved(self)
   return 0
 end
 
+local peer_groups = setmetatable({}, { __mode = "v" })
+local WEAK_KEYS = { __mode = "k" }
+
+--- Lets all handles of one kv use the same descriptors. A program may open a handle for each
+--- request and drop it, and the garbage collector does not know that descriptors are scarce.
+---@param map any it must have been used for no update yet
+---@param is_offline any such a map may show a file that the others must not
+---@return table group the map's owner keeps it alive
+local function join_peers(map, is_offline)
+  local key = map:identity() .. (is_offline and " offline" or "")
+  local group = peer_groups[key] or setmetatable({}, WEAK_KEYS)
+  for other in pairs(group) do
+    if map:share(other) then break end
+    group[other] = nil
+  end
+  peer_groups[key], group[map] = group, true
+  return group
+end
+
 -- See fields.lua.
 local function add_fields(self, map, options)
   self.map, self.writable = map, map and map:is_writable()
@@ -373,7 +397,7 @@ local function add_fields(self, map, options)
   self.verified, self.kept, self.keep_lease = {}, false, false
   self.is_sampled, self.build_id = false, false
   self.peers, self.cached_decode, self.evict, self.feed = false, false, false, false
-  if options.is_fresh and map then self.peers = peers.join(map, options.offline_state) end
+  if options.is_fresh and map then self.peers = join_peers(map, options.offline_state) end
   if self.decode then self.cached_decode, self.evict = cache(self.decode, options.cache_bytes) end
   if options.on_change then self.feed = on_change.new(self, options.on_change) end
 end

@@ -52,7 +52,8 @@ return function(tbl, prefix, get)
   local keys, visited = private_keys(tbl, 0, prefix, {}), {}
   local i, count, is_private = 0, #keys, true
   ---@type integer?
-  local from = not lacks_file(tbl) and 0 or nil
+  local from -- where the file's next keys begin
+  if not lacks_file(tbl) then from = 0 end
   return function()
     while not tbl.closed and (i < count or from) do
       i = i + 1

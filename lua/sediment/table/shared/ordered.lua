@@ -31,12 +31,14 @@ end
 -- Either bound may be absent.
 local function lower(a, b)
   if not (a and b) then return a or b end
-  return less(b, a) and b or a
+  if less(b, a) then return b end
+  return a
 end
 
 local function higher(a, b)
   if not (a and b) then return a or b end
-  return less(a, b) and b or a
+  if less(a, b) then return b end
+  return a
 end
 
 --- Returns where an iteration starts and stops, as shared/range.lua takes them.

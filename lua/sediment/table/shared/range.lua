@@ -21,7 +21,10 @@ local REPAIRS, UNLIMITED = 10, 1000000
 ---@field ahead? string|false with an overlay: the file's next key, or false if it has none
 
 local function flags_of(reverse, inclusive)
-  return (reverse and REVERSE or 0) + (inclusive and INCLUSIVE or 0)
+  local flags = 0
+  if reverse then flags = flags + REVERSE end
+  if inclusive then flags = flags + INCLUSIVE end
+  return flags
 end
 
 local function has(flags, flag) return flags % (2 * flag) >= flag end
@@ -104,9 +107,8 @@ end
 local function candidate(tbl, walk)
   local source, wanted = tbl.source, math.min(walk.left, UNLIMITED)
   if not source then return false end
-  if walk.source ~= source or (walk.removals and walk.removals ~= source.removals) then
-    restart(tbl, walk)
-  end
+  local has_lost_keys = walk.removals and walk.removals ~= source.removals
+  if walk.source ~= source or has_lost_keys then restart(tbl, walk) end
   if source ~= tbl.map then return next_in_overlay(tbl, walk, wanted) end
   local key, value, offset, p =
     next_in_file(tbl, walk.cursor, walk.start, walk.stop, walk.flags, wanted)

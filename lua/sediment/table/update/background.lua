@@ -2,6 +2,7 @@
 local FetchTimeout = require "sediment.table.update.fetch_timeout"
 local Poller = require "sediment.scheduler.poller"
 local Retry = require "sediment.scheduler.retry"
+local backend = require "sediment.table.backend"
 local core = require "sediment.core"
 local failures = require "sediment.table.update.failures"
 local idle_poller = require "sediment.table.update.idle_poller"
@@ -14,7 +15,7 @@ local background = {}
 
 local RECREATE_MS, CLUSTER_MS = 100, 100
 
-local function is_open(tbl) return not (tbl.closed or tbl.life.closed) end
+local function is_open(tbl) return not backend.is_closed(tbl) end
 
 local function is_wanted(tbl) return is_open(tbl) and not tbl.scheduler:stopping() end
 
@@ -27,7 +28,8 @@ local function finish(tbl)
   local ok, result, message = true, true, nil
   if is_wanted(tbl) then ok, result, message = pcall(tbl.refresh, tbl, true) end
   tbl.deferred, tbl.is_lagging = false, false
-  if not (ok and result) and is_wanted(tbl) then
+  if ok and result then return end
+  if is_wanted(tbl) then
     tbl.scheduler:log("sediment: " .. describe_failure(tbl, message or tostring(result)))
   end
 end
@@ -67,18 +69,28 @@ end
 local function poll(tbl, waits)
   local changes, message, code = 0, nil, nil ---@type integer?, string?, string?
   if waits then changes, message, code = await(tbl) end
-  if not waits or changes == 0 and is_wanted(tbl) then changes, message, code = tbl:update() end
+  local has_timed_out = changes == 0 and is_wanted(tbl)
+  if not waits or has_timed_out then changes, message, code = tbl:update() end
   local topic = needs_new_handle(tbl, code) and tbl.store:topic(tbl.name)
   if topic then return follow_new_topic(tbl, topic) end
   return changes, message, code
 end
 
-local function progress(tbl) return tbl.changes + (tbl.feed and tbl.feed.count or 0) end
+local function progress(tbl)
+  if not tbl.feed then return tbl.changes end
+  return tbl.changes + tbl.feed.count
+end
 
 -- Only one process fetches for a shared table, and the others wait for it without a limit.
 local function new_fetch_timeout(tbl)
   if tbl.driver or not tbl.log.timeout_ms then return false end
   return FetchTimeout.new(tbl.log.timeout_ms(tbl.store), function() return is_wanted(tbl) end)
+end
+
+-- Whether a poll that has found no change continues the table's idle period.
+local function can_stay_idle(tbl, waits)
+  if not waits or tbl.deferred then return false end
+  return is_wanted(tbl)
 end
 
 -- Polls once, and returns the time to pause for, if any.
@@ -87,18 +99,25 @@ local function run_once(tbl, waits)
   if timeout then timeout:begin() end
   local ok, result, message, code = pcall(poll, tbl, waits)
   if timeout then timeout:conclude(ok and result ~= nil, code) end
-  local is_quiet = ok and result == 0 and waits and is_wanted(tbl) and not tbl.deferred
-  if is_quiet then idle_poller.confirm(tbl) else idle_poller.reset(tbl) end
+  local is_unchanged = ok and result == 0
+  if is_unchanged and can_stay_idle(tbl, waits) then
+    idle_poller.confirm(tbl)
+  else
+    idle_poller.reset(tbl)
+  end
 
   if not ok then message = tostring(result) end
-  if not is_open(tbl) or code == "closed" and not is_wanted(tbl) then return nil end
+  if not is_open(tbl) then return nil end
+  if code == "closed" and not is_wanted(tbl) then return nil end
   if not message then
     tbl.retry:succeed()
-    return result ~= 0 and 1 or nil
+    if result == 0 then return nil end
+    return 1
   end
   local pause_ms = tbl.retry:fail(describe_failure(tbl, message), code)
   if needs_new_handle(tbl, code) then return RECREATE_MS end
-  return progress(tbl) == before and pause_ms or 1
+  if progress(tbl) ~= before then return 1 end
+  return pause_ms or 1
 end
 
 local lingering = setmetatable({}, { __mode = "k" }) -- tables of local stores
@@ -117,7 +136,8 @@ local function linger(tbl)
     tbl.updates_on_read = is_cheap and not continues
     if continues and core.monotonic_ms() >= due_ms then
       if not is_cheap then update_others_on_read() end
-      local pause_ms = math.max(run_once(tbl, false) or 0, is_cheap and 0 or CLUSTER_MS)
+      local pause_ms = run_once(tbl, false) or 0
+      if not is_cheap then pause_ms = math.max(pause_ms, CLUSTER_MS) end
       due_ms = core.monotonic_ms() + pause_ms
     end
     return continues
@@ -142,9 +162,8 @@ local function with_retries(tbl, on_change)
       local ok, raised = pcall(on_change, ...)
       if ok then return end
       local update = lock.holder(tbl)
-      if not (update and update.is_following and transient.is(raised, since)) then
-        error(raised, 0)
-      end
+      local is_in_background = update and update.is_following
+      if not (is_in_background and transient.is(raised, since)) then error(raised, 0) end
       pause(tbl, tbl.retry:fail(describe_failure(tbl, tostring(raised))))
       if not is_wanted(tbl) then error(raised, 0) end
     end

@@ -1,10 +1,12 @@
--- The convention of base/errors.lua, for tables. An update also runs the program's callbacks, whose
--- error objects must reach its caller as they are. So `catch` converts only what was raised here.
+-- The failures of a table's update. They are those of base/errors.lua, with one rule added: `catch`
+-- converts only a failure that was raised through this module. Whatever `decode`, `on_change` or
+-- an index function raises thus reaches the caller unchanged. errors.call_program would do that
+-- with a pcall for each record.
 --
 -- Updates, waits and reads of the log raise. They are converted where they are entered: by
 -- lock.take, by round.lua, and in the methods `wait` and `poll`. The paths of `get` and `put`, the
 -- log adapters, and the functions that a table offers to other layers return their failures.
-local core = require "sediment.core"
+local errors = require "sediment.base.errors"
 local transient = require "sediment.base.transient"
 
 local failures = {}
@@ -14,7 +16,7 @@ local is_own = setmetatable({}, { __mode = "k" })
 ---@param code any
 ---@param message any
 function failures.fail(code, message)
-  local failure = core.error(message, code)
+  local _, failure = pcall(errors.fail, code, message)
   is_own[failure] = true
   error(failure, 0)
 end
@@ -32,6 +34,13 @@ function failures.transient(code, message) failures.fail(code, transient.note(me
 function failures.must(result, message, code)
   if result == nil and message ~= nil then failures.fail(code, message) end
   return result
+end
+
+--- Call when a reader returns no offset, with its next two results. They are nil at the log end.
+---@param message? any
+---@param code? any
+function failures.check_read(message, code)
+  if message ~= nil then failures.fail(code, message) end
 end
 
 --- Call after a wait, during which another coroutine may have closed the table or its store.

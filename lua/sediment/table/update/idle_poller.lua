@@ -122,11 +122,12 @@ local function is_unchanged(waiter, poll_ms)
   local is_survey_due = period.polled_ms - period.surveyed_ms >= POLLS_PER_SURVEY * poll_ms
   if not is_survey_due then return has_same_ends(waiter) end
   -- A survey covers the ends too, but the first one may have been later than the list.
-  return has_same_survey(waiter) and (period.has_compared or has_same_ends(waiter))
+  if not has_same_survey(waiter) then return false end
+  return period.has_compared or has_same_ends(waiter)
 end
 
 -- Whether unchanged answers no longer show that the log is the verified one.
-local function has_lapsed(tbl, period, poll_ms)
+local function needs_verification(tbl, period, poll_ms)
   local now, known_ms = core.monotonic_ms(), period.confirmed_ms
   if tbl.verified_ms <= now then known_ms = math.max(known_ms, tbl.verified_ms - poll_ms) end
   return now - known_ms > poll_ms + GAP_MS or now - period.began_ms > PERIOD_MAX_MS
@@ -134,16 +135,17 @@ end
 
 local function is_background(tbl) return tbl.follower and tbl.follower == coroutine.running() end
 
--- Returns "changed", "lapsed" or "same".
+-- Returns "changed", "unverified" or "same".
 local function poll(waiter, poll_ms)
   local tbl, period, polled_ms = waiter.tbl, waiter.period, core.monotonic_ms()
   period.polled_ms = polled_ms
   if not is_unchanged(waiter, poll_ms) then return "changed" end
-  if tbl.idle ~= period or has_lapsed(tbl, period, poll_ms) then return "lapsed" end
+  if tbl.idle ~= period or needs_verification(tbl, period, poll_ms) then return "unverified" end
   period.confirmed_ms = core.monotonic_ms()
   if tbl.verified_ms == -math.huge then return "same" end -- A verification has been demanded.
   -- This poll stands in for one until the next. The background ends its period when it stops.
-  local until_ms = is_background(tbl) and math.huge or period.confirmed_ms + poll_ms
+  local until_ms = period.confirmed_ms + poll_ms
+  if is_background(tbl) then until_ms = math.huge end
   tbl.verified_ms, tbl.current_ms = math.max(tbl.verified_ms, until_ms), polled_ms
   return "same"
 end
@@ -152,7 +154,8 @@ end
 local function sleep(waiter, until_ms)
   local tbl = waiter.tbl
   local function is_over()
-    return tbl.idle ~= waiter.period or is_closed(waiter) or tbl.scheduler:stopping()
+    if tbl.idle ~= waiter.period then return true end
+    return is_closed(waiter) or tbl.scheduler:stopping()
   end
   if tbl.scheduler:can_yield() then
     return not tbl.scheduler:await(function(arm)
@@ -178,7 +181,8 @@ local function poll_until(waiter, timeout_ms)
   local until_ms = core.monotonic_ms() + math.min(timeout_ms, update_ms)
   local is_due = true -- Even the shortest wait must see a record that is already there.
   while true do
-    local result = is_due and poll(waiter, poll_ms) or "same"
+    local result = "same"
+    if is_due then result = poll(waiter, poll_ms) end
     if result ~= "same" then
       end_period(waiter)
       return result == "changed"
@@ -231,7 +235,8 @@ end
 ---@return boolean|"over" came "over" if the scheduler is stopping
 function idle_poller.await(tbl, list, timeout_ms, busy_ms, owner)
   local waiter = { tbl = tbl, list = list, owner = owner }
-  if not (tbl.log.survey and list[1]) or timeout_ms == 0 then return wait_any(waiter, busy_ms) end
+  local can_idle = tbl.log.survey and list[1]
+  if not can_idle or timeout_ms == 0 then return wait_any(waiter, busy_ms) end
   local came = await_cluster(waiter, timeout_ms, busy_ms)
   if not came and tbl.scheduler:stopping() then return "over" end
   return came
@@ -244,12 +249,15 @@ end
 ---@return boolean|"over" came
 function idle_poller.await_unread(tbl, deadline, count)
   local list, left = {}, math.max(0, deadline - core.monotonic_ms())
-  for p = 0, (count or tbl.topic:partitions() or 0) - 1 do
+  if not count then count = tbl.topic:partitions() end
+  if not count then count = 0 end -- After a short wait, the caller's update reports that failure.
+  for p = 0, count - 1 do
     list[3 * p + 1], list[3 * p + 2] = tbl.topic, p
     list[3 * p + 3] = tbl.ends[p] or tbl.positions[p] or 0
   end
   local notices_partitions = tbl.scheduler:can_yield() and list[1]
-  local busy_ms = notices_partitions and left or math.min(left, PARTITIONS_MS)
+  local busy_ms = left
+  if not notices_partitions then busy_ms = math.min(left, PARTITIONS_MS) end
   return idle_poller.await(tbl, list, left, busy_ms, tbl)
 end
 
@@ -257,7 +265,8 @@ end
 ---@param tbl table
 ---@return boolean
 function idle_poller.is_idle(tbl)
-  return tbl.idle and tbl.idle.survey ~= nil and tbl.verified_ms > -math.huge
+  if not (tbl.idle and tbl.idle.survey) then return false end
+  return tbl.verified_ms > -math.huge
 end
 
 --- Call after an update of the background that has found no change. The time that it took is then

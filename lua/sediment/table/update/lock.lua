@@ -111,7 +111,8 @@ end
 -- Nobody waits longer than the store's timeout for an update that has more time than that.
 local function has_timed_out(tbl, waited_ms)
   local timeout = tbl.fetch_timeout
-  return timeout and timeout:is_in_use() and waited_ms >= timeout.timeout_ms
+  if not timeout then return false end
+  return timeout:is_in_use() and waited_ms >= timeout.timeout_ms
 end
 
 --- Returns the results of `work(update, ...)` or its failure, or `busy` if it cannot wait.

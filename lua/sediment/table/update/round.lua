@@ -3,7 +3,7 @@
 -- shared/overlay/follower.lua, and that of a cluster's shared table.
 local core = require "sediment.core"
 local failures = require "sediment.table.update.failures"
-local sync = require "sediment.table.update.sync"
+local sync = require "sediment.table.update.partition_sync"
 local transient = require "sediment.base.transient"
 
 --- Followers keep their own fields in it too.

@@ -70,10 +70,33 @@ end
 ---@return boolean
 function same_log.is_due(tbl) return core.monotonic_ms() - tbl.verified_ms >= VERIFY_MS end
 
+--- The digest of a record, without the headers, which tables do not keep.
+---@param key? string
+---@param value? string
+---@param timestamp integer
+---@return string
+function same_log.digest_of(key, value, timestamp)
+  return position.digest { key = key, value = value, timestamp = timestamp }
+end
+
+--- Whether a record that was read again is the `last` one that the table has applied.
+---@param last { offset: integer, key: string?, value: string?, timestamp: integer }
+---@param key? string
+---@param value? string
+---@param timestamp integer
+---@return boolean
+function same_log.is_same_record(last, key, value, timestamp)
+  local offset, digest = last.offset, same_log.digest_of(last.key, last.value, last.timestamp)
+  local at = { offset = offset + 1, fingerprints = { { offset = offset, digest = digest } } }
+  local function digest_at() return same_log.digest_of(key, value, timestamp) end
+  local log = { start = offset, log_end = offset + 1, digest_at = digest_at }
+  return position.check(at, log) == "same"
+end
+
 local function first_result(reader, f)
   while true do
     local offset, key, value, timestamp, headers = reader:next()
-    if not offset then return must(nil, key, value) end
+    if not offset then return failures.check_read(key, value) end
     local result = f(offset, key, value, timestamp, headers)
     if result ~= nil then return result end
   end
@@ -106,7 +129,8 @@ local function shares_old_record(tbl, source, p, start, stop)
     if key and value then
       local own, own_offset, own_timestamp, own_p = source:entry(key)
       local is_same_place = own_p == p and own_offset == offset
-      if is_same_place and own_timestamp == timestamp and own == value then return true end
+      local is_same_content = own_timestamp == timestamp and own == value
+      if is_same_place and is_same_content then return true end
     end
     left = left - 1
     if left == 0 or offset + 1 >= stop then return false end

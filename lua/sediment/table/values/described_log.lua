@@ -74,7 +74,7 @@ local function check_records(reader, formats, p)
   local pace = formats.scheduler:pacer()
   while true do
     local offset, key, value, _, headers = reader:next()
-    if not offset then return must(nil, key, value) end
+    if not offset then return failures.check_read(key, value) end
     if not key then must(prepare(formats, p, offset, nil, value)) end
     if pace then pace(record_size(key, value, headers)) end
   end

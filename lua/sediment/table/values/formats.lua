@@ -4,7 +4,7 @@ local lazy = require "sediment.base.lazy"
 local check = require "sediment.base.check"
 local described_log = lazy.require "sediment.table.values.described_log"
 local format = require "sediment.format"
-local keyed = require "sediment.table.values.keyed"
+local keyed = require "sediment.table.values.key_format"
 
 local formats = {}
 
@@ -14,7 +14,8 @@ local NOT_SHARED = "%s = \"%s\" needs an in-memory table; for a shared one, conv
 -- "string" changes nothing, so it needs no conversion.
 local function named(name)
   name = check.keyword(name)
-  return name ~= "string" and name or nil
+  if not name or name == "string" then return nil end
+  return name
 end
 
 --- Returns what is wrong with a combination of options, each of which is valid.
@@ -27,7 +28,8 @@ function formats.problem(given)
   end
   local keys = named(given.key_format)
   local has_prefix = (given.prefix or "") ~= ""
-  if has_prefix and keys and not format.is_described(keys) then return keyed.NO_PREFIX end
+  local stores_encoded_keys = keys and not format.is_described(keys)
+  if has_prefix and stores_encoded_keys then return keyed.NO_PREFIX end
   if named(given.format) == "json" and given.decode then
     return "format cannot be combined with decode: format chooses the decoder"
   end

@@ -1,15 +1,15 @@
 -- A state table as an exactly-once job sees it: writes go to the outbox, and reads see them.
 local View = require "sediment.job.output.table.view"
 local access = require "sediment.table.rules.access"
-local atomic = require "sediment.table.rules.atomic"
-local changes = require "sediment.table.rules.change"
+local incr_expire = require "sediment.table.rules.incr_expire"
+local conditional = require "sediment.table.rules.conditional_writes"
 local check = require "sediment.base.check"
 local class = require "sediment.table.class"
 local coalescing = require "sediment.job.output.coalescing"
 local conditions = require "sediment.job.output.conditions"
 local deadlines = require "sediment.table.rules.deadlines"
 local expired = require "sediment.metadata.expired"
-local expiry = require "sediment.table.rules.expiry"
+local expiry = require "sediment.table.rules.expiry_events"
 local freshness = require "sediment.table.kv.freshness"
 local unchecked_errors = require "sediment.job.output.unchecked_errors"
 local methods = require "sediment.table.methods"
@@ -174,13 +174,14 @@ end
 ---@return any, any, string?
 function tables.modify(self, tbl, key, change, instant)
   local is_checked = tbl.log.has_conditional_append
-  if not (is_checked or self.outbox.owns_tables) then return changes.unsupported(change) end
+  if not (is_checked or self.outbox.owns_tables) then return conditional.unsupported(change) end
   self.target.is_read, self.target.has_output = true, true -- Even if it fails, as in a replay.
   if not is_checked then conditions.note(self) end
   local own, since, message, code = self.view:own(key), nil, nil, nil
   if is_checked and not own then since, message, code = write.read_positions(tbl) end
   if message then return nil, message, code end
-  local done, text, options, offset, p, deadline = changes.resolve(change, tbl, key, own, instant)
+  local done, text, options, offset, p, deadline =
+    conditional.resolve(change, tbl, key, own, instant)
   if not done then return done, text, options end
   if change.if_offset and own and is_ambiguous(own) then self.target.has_vague_condition = true end
   local written, where, why = tables.write(self, change.method, key, text, options)
@@ -218,16 +219,16 @@ function Own:delete(key, options) return record(self, "delete", key, nil, option
 -- A counter that the job has already written needs no condition.
 function Own:incr(key, by, options)
   key = to_key(key, "incr")
-  local step, init, ms, sync = atomic.incr_arguments(access.JOB, by, options)
+  local step, init, ms, sync = incr_expire.incr_arguments(access.JOB, by, options)
   local own = self.view:own(key)
   local is_own_counter = own and own.count and own.tbl == self.real
   local sum ---@type any
-  if is_own_counter and not own.deadline then sum = atomic.sum(own.count, step) end
+  if is_own_counter and not own.deadline then sum = incr_expire.sum(own.count, step) end
   local done, message, code
   if sum then
     done, message, code = tables.write(self, "incr", key, sum)
   else
-    sum, message, code = atomic.incr(tables.modify, self, self.real, key, step, init, ms, sync)
+    sum, message, code = incr_expire.incr(tables.modify, self, self.real, key, step, init, ms, sync)
     done = sum
   end
   if not done then return nil, message, code end
@@ -237,8 +238,8 @@ function Own:incr(key, by, options)
 end
 
 function Own:expire(key, ttl, options)
-  return atomic.expire(tables.modify, self, self.real, to_key(key, "expire"),
-    atomic.expiry(access.JOB, ttl, options))
+  return incr_expire.expire(tables.modify, self, self.real, to_key(key, "expire"),
+    incr_expire.expiry(access.JOB, ttl, options))
 end
 
 -- The commit still needs the table, which is closed when it is collected.

@@ -5,12 +5,12 @@ local deadlines = require "sediment.table.rules.deadlines"
 local errors = require "sediment.base.errors"
 local lookahead = require "sediment.table.memory.lookahead"
 local partitioner = require "sediment.topic.partitioner"
-local placement = require "sediment.table.rules.placement"
+local partitioning = require "sediment.table.rules.partitioning"
 local versions = require "sediment.table.rules.versions"
 
 local function partitions_of(tbl, key, own)
   local p, others = own.options and check.position(own.options.partition), nil
-  if own.tbl then p, others = placement.of(tbl, key, own.text, own.options, true) end
+  if own.tbl then p, others = partitioning.of(tbl, key, own.text, own.options, true) end
   others = others or {}
   others[#others + 1] = p
     or partitioner.partition(tbl.log.partitioner(tbl.topic), key, tbl.partitions)

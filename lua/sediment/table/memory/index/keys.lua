@@ -12,7 +12,10 @@ local EXACT, NONE = 2 ^ 53, {}
 local ROUNDED = "index '%s' was given a number that may be a rounded integer, so it can confuse "
   .. "nearby ids; use the id's digits as a string"
 
-local function is_large(key) return type(key) == "number" and (key >= EXACT or key <= -EXACT) end
+local function is_large(key)
+  if type(key) ~= "number" then return false end
+  return key >= EXACT or key <= -EXACT
+end
 
 --- Collects the digits of a value's rounded integers; false if several have one number.
 ---@param t table
@@ -24,7 +27,8 @@ local function find_ids(t, found, seen)
   for _, spelling in next, marks.spellings[t] or NONE do
     local number, text = spelling.value, spelling.text
     if is_large(number) and text:find "^%-?%d+$" then
-      found[number] = (found[number] == nil or found[number] == text) and text
+      local is_unique = found[number] == nil or found[number] == text
+      found[number] = is_unique and text
     end
   end
   for _, item in next, t do
@@ -86,6 +90,9 @@ end
 --- Iterates over a result of `stored`.
 ---@param places any
 ---@return function, any
-function index_keys.each(places) return is_several(places) and next or only, places end
+function index_keys.each(places)
+  if is_several(places) then return next, places end
+  return only, places
+end
 
 return index_keys

@@ -3,7 +3,7 @@
 -- A snapshot that was checked stays in its file (`saved` of the table). A key has its value there or in `values`, never in both: it moves
 -- when it is first asked for or changed, and what moves is in `values` before the snapshot drops it. `live` counts both.
 --
--- A snapshot may be gone on from when the table could have gone on itself, had it stayed open: the rule of table/update/sync.lua is
+-- A snapshot may be gone on from when the table could have gone on itself, had it stayed open: the rule of update/partition_sync.lua is
 -- applied to it, with the positions that it was written with. It comes to its place after all that it tells of is durable, so a loss of
 -- power leaves none that is ahead of the log.
 local Scheduler = require "sediment.scheduler"
@@ -12,7 +12,7 @@ local failures = require "sediment.table.update.failures"
 local lookahead = require "sediment.table.memory.lookahead"
 local origins = require "sediment.table.memory.origins"
 local saved_versions = require "sediment.table.memory.snapshot.versions"
-local sync = require "sediment.table.update.sync"
+local sync = require "sediment.table.update.partition_sync"
 local table_index = require "sediment.table.memory.index"
 local tasks = require "sediment.scheduler.tasks"
 

@@ -1,10 +1,10 @@
 -- Lists the changes of a shared table, whichever process applied them, in constant memory.
 --
--- A cursor has reported everything up to one snapshot, its base. A round takes it to a later one,
+-- A cursor has reported everything up to one view, its base. A round takes it to a later one,
 -- the goal, in the first of three ways that is possible:
 --
 --   1. Within one file, it reads the heap, which lists the changes of the winning values.
---   2. Across files, or through an overlay, it reads the log between the two snapshots.
+--   2. Across files, or through an overlay, it reads the log between the two views.
 --   3. If the log may have lost a deletion, it compares the base's file with the table.
 --
 -- The third works because each key that was last reported with a value is live in the base's file,
@@ -13,15 +13,15 @@
 -- A phase is a function that does a bounded step, and returns as Cursor:next does. Only `fetch`
 -- yields, and it changes nothing before its last yield.
 local Deadlines = require "sediment.table.shared.changes.deadlines"
-local Snapshot = require "sediment.table.shared.changes.snapshot"
+local View = require "sediment.table.shared.changes.view"
 local backend = require "sediment.table.backend"
-local expiry = require "sediment.table.rules.expiry"
+local expiry = require "sediment.table.rules.expiry_events"
 local fetch = require "sediment.table.shared.changes.fetch"
 local reclaimed = require "sediment.table.shared.changes.reclaimed"
 
 ---@class sediment.table.cursor
----@field base sediment.table.snapshot
----@field goal any a snapshot during a round, otherwise false
+---@field base sediment.table.view
+---@field goal any a view during a round, otherwise false
 ---@field [string] any
 local Cursor = {}
 Cursor.__index = Cursor
@@ -62,9 +62,10 @@ end
 local function is_superseded(self, key, value, offset, p)
   if not (value and self.follows_comparison) then return false end
   local current, its_offset, holder = self.goal:entry(key)
-  local is_stale = current ~= false and (its_offset ~= offset or holder ~= p)
-  self.may_differ_from_base = self.may_differ_from_base or is_stale
-  return is_stale
+  if current == false then return false end
+  if its_offset == offset and holder == p then return false end
+  self.may_differ_from_base = true
+  return true
 end
 
 local function enter(self, phase, at)
@@ -120,7 +121,7 @@ local function resync(self)
   self.base:close()
   self.goal:close()
   close_older(self)
-  self.base, self.goal, self.beside_file, self.beside_file_count = Snapshot.empty(), false, {}, 0
+  self.base, self.goal, self.beside_file, self.beside_file_count = View.empty(), false, {}, 0
   self.is_exact, self.may_differ_from_base, self.deadlines = false, false, Deadlines.new(self.tbl)
   enter(self, choose_goal)
   return "resync"
@@ -139,10 +140,17 @@ end
 local function was_reported(self, key, value, offset, p)
   local base, version = self.base, self.beside_file[key]
   if self.may_differ_from_base or not is_same_topic(self, base) then return false end
-  if version then return version[1] == p and version[2] == offset and not version.is_unreported end
-  if not base.pin or (base.overlay and self.goal.partitions > 1) then return false end
+  if version then
+    if version.is_unreported then return false end
+    return version[1] == p and version[2] == offset
+  end
+  if not base.pin then return false end
+  local may_hide_file = base.overlay and self.goal.partitions > 1
+  if may_hide_file then return false end
   local old, its_offset, its_partition, is_old = base.pin:find(key)
-  return is_old and old == value and its_offset == offset and its_partition == p
+  if not is_old then return false end
+  local is_same_record = its_offset == offset and its_partition == p
+  return is_same_record and old == value
 end
 
 -- A record past the goal is left to the next round, so that no value follows a newer one.
@@ -156,13 +164,14 @@ local function compare_value(self, key)
   note_change(self, key, value, offset, p, timestamp, deadline)
   local is_known = was_reported(self, key, value, offset, p)
   track(self, key, value, offset, p)
-  return true, not is_known and key or nil, value, offset, p
+  if is_known then return true, nil, value, offset, p end
+  return true, key, value, offset, p
 end
 
 local function compare_absence(self, key)
   local value, offset, p = self.goal:entry(key)
-  self.has_compared = self.has_compared or value == nil
   if value == nil then
+    self.has_compared = true
     note_change(self, key)
     return report(self, key)
   end
@@ -208,13 +217,16 @@ end
 
 -- Whether the base may have had the key. An overlay can show another version than the file.
 local function may_be_reported(base, value, offset, p, is_old, is_extended)
-  if not is_old or (is_extended and base.overlay) then return true end
-  return value ~= nil and (base.is_expiring or offset >= select(3, base:partition(p)))
+  if not is_old then return true end
+  if is_extended and base.overlay then return true end
+  if value == nil then return false end
+  return base.is_expiring or offset >= select(3, base:partition(p))
 end
 
 local function is_unchanged(self, base)
   local is_continuous, has_records = base:leads_to(self.goal)
-  return is_continuous and not has_records and is_same_topic(self, base)
+  if has_records then return false end
+  return is_continuous and is_same_topic(self, base)
 end
 
 local function deletions_in_file(self)
@@ -259,9 +271,17 @@ local function report_winner(self, key, text, offset, p, ...)
     self.expired = key
   end
   local is_own = holder == p and its_offset == offset
-  if not is_own and its_offset >= self.base:partition(holder) then return true end
-  if not is_own then note_change(self, key, value, its_offset, holder, timestamp, deadline) end
+  if not is_own then
+    if its_offset >= self.base:partition(holder) then return true end
+    note_change(self, key, value, its_offset, holder, timestamp, deadline)
+  end
   return report(self, key, value, its_offset, holder)
+end
+
+-- Whether `beside_file` has no room for a value whose key is already deleted again.
+local function must_skip(self, key, offset, p)
+  if self.beside_file_count < BESIDE_FILE_MAX or self.beside_file[key] then return false end
+  return self.goal:has_applied(p, offset) and not self.goal:covers(key, p, offset)
 end
 
 local function report_record(self, key, value, offset, p, ...)
@@ -271,10 +291,7 @@ local function report_record(self, key, value, offset, p, ...)
   end
   note_change(self, key, value, offset, p, ...)
   if is_superseded(self, key, value, offset, p) then return true end
-  local is_full = value and self.beside_file_count >= BESIDE_FILE_MAX and not self.beside_file[key]
-  if is_full and self.goal:has_applied(p, offset) and not self.goal:covers(key, p, offset) then
-    return true
-  end
+  if value and must_skip(self, key, offset, p) then return true end
   return report(self, key, value, offset, p)
 end
 
@@ -293,8 +310,10 @@ local function read_log(self)
   end
   local goal = self.goal
   local fetched = backend.unless_closed(self.tbl, fetch, self.base, p, from, to, self.prefix)
-  local is_overtaken = self.goal ~= goal or self.batch ~= batch or self.phase ~= read_log
-  if is_overtaken or self.partition ~= p then return true end
+  -- Another coroutine may have moved the cursor during the fetch.
+  local is_same_round = self.goal == goal and self.phase == read_log
+  local is_same_place = self.batch == batch and self.partition == p
+  if not (is_same_round and is_same_place) then return true end
   if not fetched then return compare(self) end
   self.batch = fetched
   return enter(self, read_log)
@@ -303,19 +322,28 @@ end
 local function find_reclaimed(self)
   local at, has_any = reclaimed.search(self)
   if has_any then return compare(self) end
-  return enter(self, at and find_reclaimed or read_log, at)
+  if at then return enter(self, find_reclaimed, at) end
+  return enter(self, read_log)
+end
+
+-- Whether the records between the base and the goal are all that has to be reported.
+local function can_read_log(self)
+  local base, goal = self.base, self.goal
+  if not is_same_topic(self, base) then return false end
+  if not base:leads_to(goal) then return false end
+  local loses_file = base.pin and not goal.pin -- Its keys must move to `beside_file`.
+  if loses_file then return false end
+  local has_changed_goal = self.older[1] ~= nil
+  return not (has_changed_goal or base.is_skewed)
 end
 
 function choose_goal(self)
-  self.goal = Snapshot.of(self.tbl)
+  self.goal = View.of(self.tbl)
   if not self.goal then return false end
-  local is_continuous = is_same_topic(self, self.base) and self.base:leads_to(self.goal)
-  local loses_file = self.base.pin and not self.goal.pin -- Its keys must move to `beside_file`.
-  if not is_continuous or loses_file or self.older[1] or self.base.is_skewed then
-    return compare(self)
-  end
+  if not can_read_log(self) then return compare(self) end
   self.partition, self.batch = 0, NONE
-  return enter(self, reclaimed.is_possible(self) and find_reclaimed or read_log)
+  if reclaimed.is_possible(self) then return enter(self, find_reclaimed) end
+  return enter(self, read_log)
 end
 
 -- Reading the heap --------------------------------------------------------------------------------
@@ -327,7 +355,8 @@ local function is_in_view(self)
 end
 
 local function is_repeated(self, offset, p)
-  return self.is_ahead and offset < self.base:partition(p) and self.base:leads_to(self.goal)
+  if not self.is_ahead then return false end
+  return offset < self.base:partition(p) and self.base:leads_to(self.goal)
 end
 
 ---@param self sediment.table.cursor
@@ -348,7 +377,8 @@ local function read_heap(self)
   if at == nil then
     reach_goal(self, true)
     if is_in_view(self) then return true end
-    return enter(self, self.base.is_skewed and begin or choose_goal)
+    if self.base.is_skewed then return enter(self, begin) end
+    return enter(self, choose_goal)
   end
   self.goal:close()
   self.goal, self.is_exact, self.may_differ_from_base = false, false, true
@@ -391,7 +421,7 @@ function Cursor:close()
   if self.goal then self.goal:close() end
   self.base:close()
   close_older(self)
-  self.base, self.goal, self.phase = Snapshot.empty(), false, false
+  self.base, self.goal, self.phase = View.empty(), false, false
   self.batch, self.beside_file, self.held, self.deadlines = NONE, {}, false, Deadlines.new(self.tbl)
 end
 
@@ -403,7 +433,7 @@ end
 function Cursor.new(tbl, prefix, from_now)
   local self = setmetatable({
     tbl = tbl, prefix = prefix, phase = begin, at = 0, batch = NONE, keys = NONE,
-    base = Snapshot.empty(), goal = from_now and Snapshot.of(tbl), older = {},
+    base = View.empty(), goal = from_now and View.of(tbl), older = {},
     beside_file = {}, beside_file_count = 0, -- key -> partition and offset of its reported value
     deadlines = Deadlines.new(tbl), expired = false,
     held = false, -- the change that follows a reported expiry

@@ -1,8 +1,8 @@
--- The deadline of each value that a cursor has last reported, for table/rules/expiry.lua.
+-- The deadline of each value that a cursor has last reported, for table/rules/expiry_events.lua.
 --
 -- The table's file has most of them. The exceptions are kept here: keys that change around an
 -- expiry, until the cursor's round ends, and records of an overlay, until the file has them.
-local expiry = require "sediment.table.rules.expiry"
+local expiry = require "sediment.table.rules.expiry_events"
 
 ---@class sediment.table.reported_deadlines
 ---@field tbl table
@@ -68,7 +68,8 @@ end
 -- Whether the overlay may show another deadline for the key than the file does.
 local function may_differ(goal, key, deadline, was_beside_file)
   if deadline then return true end
-  return goal.pin and (was_beside_file or select(5, goal.pin:entry(key)))
+  if not goal.pin then return false end
+  return was_beside_file or select(5, goal.pin:entry(key))
 end
 
 --- The same for any other change. Without an offset, the file may lack it.
@@ -91,13 +92,13 @@ function Deadlines:replace(cursor, key, deadline, offset, p)
   return last
 end
 
----@param base sediment.table.snapshot
+---@param base sediment.table.view
 ---@param key string
 ---@return integer|false|nil
 function Deadlines:last(base, key) return last_of(self, key, deadline_in_file(self, base, key)) end
 
 --- Keeps the deadline of a key whose change is left to the next round.
----@param base sediment.table.snapshot
+---@param base sediment.table.view
 ---@param key string
 function Deadlines:carry(base, key)
   local last = self:last(base, key)
@@ -112,7 +113,7 @@ local function has_reached(goal, partitions)
 end
 
 --- Call when `goal` becomes the cursor's base.
----@param goal sediment.table.snapshot
+---@param goal sediment.table.view
 ---@param has_file_changed boolean
 function Deadlines:reach_goal(goal, has_file_changed)
   if next(self.known) or next(self.carried) then self.known, self.carried = self.carried, {} end

@@ -1,4 +1,5 @@
 -- Reads one batch of the records that a change feed has yet to report (cursor.lua).
+local backend = require "sediment.table.backend"
 local core = require "sediment.core"
 local failures = require "sediment.table.update.failures"
 local position = require "sediment.topic.position"
@@ -29,7 +30,7 @@ end
 --- the `position` reached. It returns nil if the log cannot be read, or may have lost a change that
 --- `base` had not seen.
 ---@param tbl table
----@param base sediment.table.snapshot
+---@param base sediment.table.view
 ---@param p integer
 ---@param from integer
 ---@param to integer
@@ -45,7 +46,7 @@ return function(tbl, base, p, from, to, prefix)
   local read_at = base:read_at(tbl, p)
   local reader = tbl.log.reader(tbl.topic, p, from, false)
   local batch = reader and failures.with_reader(reader, read_batch, from, to, prefix)
-  if not batch or tbl.closed or tbl.life.closed then return nil end
+  if not batch or backend.is_closed(tbl) then return nil end
 
   local start, log_end, floor, cleaned_end = tbl.log.bounds(tbl.topic, p, read_at)
   if not start or start > from then return nil end

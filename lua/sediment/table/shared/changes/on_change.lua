@@ -1,6 +1,7 @@
 -- Calls a shared table's on_change for each change that this handle has not reported yet.
 local Cursor = require "sediment.table.shared.changes.cursor"
-local isolation = require "sediment.table.update.isolation"
+local backend = require "sediment.table.backend"
+local isolation = require "sediment.table.update.callback_isolation"
 local background = require "sediment.table.update.background"
 local lock = require "sediment.table.update.lock"
 
@@ -14,7 +15,9 @@ local STEPS_WITHOUT_YIELD = 1024
 local function call(tbl, feed, key, text, offset, p)
   local value = text
   if text and tbl.decode then value = tbl.decode(text, key, p, offset) end
-  if value ~= nil or not (text and feed.is_opening) then feed.callback(key, value) end
+  local is_dropped = text and value == nil -- by `decode`
+  if is_dropped and feed.is_opening then return end
+  feed.callback(key, value)
 end
 
 -- A change stays pending while the callback runs, since the host may drop the coroutine there.
@@ -27,7 +30,7 @@ end
 
 local function must_stop(update, steps)
   local tbl = update.tbl
-  if update.is_over or tbl.closed or tbl.life.closed then return true end
+  if update.is_over or backend.is_closed(tbl) then return true end
   if steps % STEPS_WITHOUT_YIELD ~= 0 or tbl.scheduler:allows "wait" then return false end
   return background.defer(tbl)
 end

@@ -1,7 +1,7 @@
 -- Whether a cursor has reported a value that may have left the log without a tombstone (see
 -- memory/reclaimed.lua). Maintenance deletes such a key while the table's file has it. A rebuilt
 -- file or overlay simply lacks it, which only a comparison shows.
-local expiry = require "sediment.table.rules.expiry"
+local expiry = require "sediment.table.rules.expiry_events"
 
 local reclaimed = {}
 

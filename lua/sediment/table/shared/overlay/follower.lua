@@ -6,12 +6,11 @@
 local Overlay = require "sediment.table.shared.overlay"
 local core = require "sediment.core"
 local failures = require "sediment.table.update.failures"
-local position = require "sediment.topic.position"
 local record_size = require "sediment.topic.record_size"
 local run_round = require "sediment.table.update.round"
 local same_log = require "sediment.table.update.same_log"
-local steps = require "sediment.table.shared.steps"
-local sync = require "sediment.table.update.sync"
+local steps = require "sediment.table.shared.update_steps"
+local sync = require "sediment.table.update.partition_sync"
 local versions = require "sediment.table.rules.versions"
 
 local STEP_BYTES, RECORD_BYTES = 256 * 1024, 256
@@ -44,7 +43,8 @@ local function usable_build(tbl)
   local build = select(3, tbl.map:count())
   if not build or build == tbl.rejected_build then return false end
   -- Only a writer can give the file its tree, and none may ever be asked to.
-  if tbl.ordered and not tbl.writable and not tbl.map:is_ordered() then return false end
+  local needs_tree = tbl.ordered and not tbl.writable
+  if needs_tree and not tbl.map:is_ordered() then return false end
   return build
 end
 
@@ -72,11 +72,10 @@ function follower.begin(round, count)
     -- A round that has already begun may end before records that this one must read.
     round.overlay, round.wanted, round.has_renewed = overlay, overlay.rounds + 1, false
   end
+  if overlay.is_unusable then return reject_overlay(round) end
   local lacks_tombstones = count > 1 and not overlay.keeps_tombstones
   local has_lost_partition = overlay.reading[count] and not tbl.log.pins_topic
-  if overlay.is_unusable or lacks_tombstones or has_lost_partition then
-    return reject_overlay(round)
-  end
+  if lacks_tombstones or has_lost_partition then return reject_overlay(round) end
   if not is_of_other_topic(tbl, overlay) then return true end
   return overlay == tbl.overlay and reject_overlay(round)
 end
@@ -95,16 +94,12 @@ function follower.cut(round, count)
   return overlay.cut
 end
 
-local function digest_of(key, value, timestamp)
-  return position.digest { key = key, value = value, timestamp = timestamp }
-end
-
 local function has_last_record(round, p, own)
   local last = own.last
   if last then
-    local digest = digest_of(own.last_key, last.value, last.timestamp)
+    local digest = same_log.digest_of(own.last_key, last.value, last.timestamp)
     local fingerprint = { offset = last.offset, digest = digest }
-    return same_log.has_record(round.tbl, round.overlay, p, fingerprint, digest_of)
+    return same_log.has_record(round.tbl, round.overlay, p, fingerprint, same_log.digest_of)
   end
   local has_only_skipped = own.is_empty and own.position > math.max(own.start, 0)
   return not has_only_skipped or same_log.has_none_before(round.tbl, p, own.position)
@@ -150,15 +145,23 @@ function follower.progress(round, p)
   return copy
 end
 
-function follower.rebuild(round) return not is_outdated(round) and reject_overlay(round) end
+function follower.rebuild(round)
+  if is_outdated(round) then return false end
+  return reject_overlay(round)
+end
+
+-- A record that retention is about to remove may have a successor past the cut.
+local function needs_later_cut(round, p, own, bounds)
+  if round.has_renewed or own.is_empty then return false end
+  local goal = round.cut[p + 1]
+  return goal ~= nil and bounds.log_end > goal
+end
 
 function follower.advance(round, p, bounds)
   local overlay, own = round.overlay, round.overlay.reading[p]
   if is_outdated(round) then return false end
   local has_start_moved = bounds.start > own.start
-  -- A record that is about to expire may have a successor past the cut.
-  local has_records_past_cut = bounds.log_end > (round.cut[p + 1] or math.huge)
-  if has_start_moved and not own.is_empty and has_records_past_cut and not round.has_renewed then
+  if has_start_moved and needs_later_cut(round, p, own, bounds) then
     round.has_renewed = true
     return abandon(round)
   end
@@ -175,7 +178,7 @@ local function add_record(round, own, key, version)
   if not version.value and tbl.partitions > 1 then
     own.kept_since = own.kept_since or core.monotonic_ms()
   end
-  if versions.is_expired(version, 0, own.purge_floor) then overlay.stale = true end
+  if versions.is_cleaned_up(version, 0, own.purge_floor) then overlay.stale = true end
   own.position, own.is_empty, own.is_partial = version.offset + 1, false, true
   own.last, own.last_key = version, key
   tbl.unreported = tbl.unreported + 1
@@ -193,7 +196,7 @@ local function add_records(reader, round, p, goal)
   while true do
     local offset, key, value, timestamp, headers = reader:next()
     if is_outdated(round) then return false end
-    if not offset then must(nil, key, value) end
+    if not offset then failures.check_read(key, value) end
     if not offset or offset >= goal then
       local reached = math.min(offset or reader:position() or 0, goal)
       if reached >= own.position then own.position, own.is_partial = reached, false end
@@ -223,7 +226,8 @@ end
 
 function follower.finish(round, p, bounds, began_ms)
   local own = round.overlay.reading[p]
-  own.read_at, own.is_partial = began_ms, own.is_partial and own.position ~= bounds.log_end
+  own.read_at = began_ms
+  if own.position == bounds.log_end then own.is_partial = false end
   return true
 end
 

@@ -32,13 +32,14 @@ function Overlay.new(base, count, ordered)
   }, Overlay)
 end
 
-local function is_expired(self, version)
+local function is_cleaned_up(self, version)
   local own = self.partitions[version.partition]
-  return own ~= nil and versions.is_expired(version, own.start, own.purge_floor)
+  return own ~= nil and versions.is_cleaned_up(version, own.start, own.purge_floor)
 end
 
 local function is_in_base(self, version)
-  return self.base and (self.base:position(version.partition) or 0) > version.offset
+  if not self.base then return false end
+  return (self.base:position(version.partition) or 0) > version.offset
 end
 
 local function one_if(condition) return condition and 1 or 0 end
@@ -56,7 +57,8 @@ end
 ---@param p integer
 ---@param version? sediment.table.version
 function Overlay:set(key, p, version)
-  if version and not version.value and not self.keeps_tombstones then version = nil end
+  local is_tombstone = version and not version.value
+  if is_tombstone and not self.keeps_tombstones then version = nil end
   local old = self.records[key] or NONE
   local new = versions.replace(old, p, version)
   self.records[key], self.live = new[1] and new, self.live + count_of(new) - count_of(old)
@@ -92,13 +94,14 @@ function Overlay:publish()
   self.stale = false
 end
 
---- Drops the records that have expired or reached the file. An expired tombstone is needed until
+--- Drops the records that were cleaned up or are in the file. A tombstone is needed until
 --- then, because the file may have an older value from its partition.
 function Overlay:prune()
   for key, list in pairs(self.records) do
     for _, version in ipairs(list) do
-      local is_needed = self.base and not version.value
-      if (is_expired(self, version) and not is_needed) or is_in_base(self, version) then
+      local may_hide_value = self.base and not version.value
+      local is_obsolete = is_cleaned_up(self, version) and not may_hide_value
+      if is_obsolete or is_in_base(self, version) then
         self:set(key, version.partition, nil)
       end
     end
@@ -136,7 +139,7 @@ function Overlay:versions(key)
   local all, list = merged(self, key), {}
   if not all then return false end
   for _, version in ipairs(all) do
-    if not is_expired(self, version) then list[#list + 1] = version end
+    if not is_cleaned_up(self, version) then list[#list + 1] = version end
   end
   return list
 end
@@ -176,20 +179,24 @@ local function count_by_scan(self)
   while from do
     local found
     from, found = self.base:keys(from, "", keys)
-    for i = 1, found or 0 do
+    if from == false then return false end -- The file is unusable.
+    for i = 1, found do
       if not self.records[keys[i]] and self:entry(keys[i]) then count = count + 1 end
     end
   end
-  return from == nil and not self.is_unusable and count
+  if self.is_unusable then return false end
+  return count
 end
 
 -- Whether the file still counts keys that the overlay knows to be removed from the log.
-local function has_expired_keys(self, has_versions)
+local function has_cleaned_up_keys(self, has_versions)
   for p, own in pairs(self.partitions) do
     local _, _, start, _, _, _, floor = self.base:position(p)
     if not start then return true end
-    local is_outdated = start < own.start or has_versions and floor < own.purge_floor
-    if start >= 0 and is_outdated then return true end
+    if start >= 0 then
+      if start < own.start then return true end
+      if has_versions and floor < own.purge_floor then return true end
+    end
   end
   return false
 end
@@ -198,7 +205,7 @@ end
 local function count_once(self)
   local count, bytes, _, is_expiring, extended, sequence = self.base:count()
   if not count then return false, nil, true end
-  if is_expiring or has_expired_keys(self, extended > 0) then
+  if is_expiring or has_cleaned_up_keys(self, extended > 0) then
     count = count_by_scan(self)
   elseif not next(self.records) then
     return count, bytes, true

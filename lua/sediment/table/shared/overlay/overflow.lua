@@ -7,8 +7,10 @@ local RECORDS_MAX = 100000
 ---@param tbl table
 ---@return boolean
 function overflow.fits(tbl)
+  local count = tbl.topic:partitions()
+  if not count then return true end -- The overlay's update reports that failure.
   local missing = 0
-  for p = 0, (tbl.topic:partitions() or 0) - 1 do
+  for p = 0, count - 1 do
     local start, log_end = tbl.log.bounds(tbl.topic, p)
     if not start or tbl.closed then return false end
     missing = missing + log_end - math.max(start, tbl.map:position(p) or 0)
@@ -21,8 +23,11 @@ local function lacks_only(tbl, overlay, version)
   for p = 0, tbl.partitions - 1 do
     local own, filed = overlay.reading[p], tbl.map:position(p)
     local start, log_end, floor = tbl.log.bounds(tbl.topic, p)
-    if not own or start ~= own.start or floor ~= own.purge_floor then return false end
-    if log_end ~= own.position + (p == version.partition and 1 or 0) then return false end
+    if not own then return false end
+    if start ~= own.start or floor ~= own.purge_floor then return false end
+    local expected_end = own.position
+    if p == version.partition then expected_end = expected_end + 1 end
+    if log_end ~= expected_end then return false end
     if own.checked < own.position then return false end
     if overlay.base and filed ~= own.base_position then return false end
     missing = missing + log_end - math.max(start, filed or 0)
@@ -37,7 +42,8 @@ end
 ---@return boolean
 function overflow.add(tbl, key, version)
   local overlay = tbl.overlay
-  if not overlay or overlay ~= tbl.source or overlay.is_unusable then return false end
+  local is_in_use = overlay and overlay == tbl.source
+  if not is_in_use or overlay.is_unusable then return false end
   if overlay.published_round ~= overlay.rounds then return false end
   if version.value ~= nil and type(version.value) ~= "string" then return false end
   if not version.value and tbl.partitions > 1 then return false end

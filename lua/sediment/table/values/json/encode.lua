@@ -68,7 +68,8 @@ local function moved_numbers(t)
   for key, spelling in next, spellings[t] do
     local value, text = spelling.value, spelling.text
     if rawget(t, key) ~= value then
-      found[value] = (found[value] == nil or found[value] == text) and text
+      local is_unique = found[value] == nil or found[value] == text
+      found[value] = is_unique and text
     end
   end
   return found
@@ -153,7 +154,9 @@ end
 -- Whether a string is in a place that held a large integer, or is one that has moved in its table.
 local function is_integer(e, text, parent, key)
   local places = digits[parent]
-  if not places or #text <= EXACT_DIGITS or not text:find "^%-?[1-9]%d*$" then return false end
+  if not places then return false end
+  local is_large_integer = #text > EXACT_DIGITS and text:find "^%-?[1-9]%d*$"
+  if not is_large_integer then return false end
   if places[key] == text then return true end
   if quoted[parent][key] == text then return false end
   local was_integer = cached(e.moved_strings, moved_strings, parent)[text]
@@ -260,8 +263,10 @@ end
 return function(settings)
   return function(value)
     local count = small_integers.text(value)
-    if count and settings.keeps_floats and math_type(value) == "float" then return count .. ".0" end
-    if count then return count end
+    if count then
+      if settings.keeps_floats and math_type(value) == "float" then return count .. ".0" end
+      return count
+    end
 
     local e = {
       settings = settings, parts = {}, count = 0,

@@ -72,7 +72,8 @@ end
 ---@return fun(): string?, any
 function keyed.range(keys, options, open)
   local is_signed = keys.signed and type(options) == "table"
-  return keyed.iterator(keys, is_signed and key_order.range(keys, options, open) or open(options))
+  local in_numeric_order = is_signed and key_order.range(keys, options, open)
+  return keyed.iterator(keys, in_numeric_order or open(options))
 end
 
 -- ---- the methods ----
@@ -92,7 +93,8 @@ end
 -- The order of the bytes is right only among the nonnegative numbers.
 local function is_in_numeric_order(bytes, found)
   if found == bytes then return true end
-  return found ~= nil and not (key_order.is_negative(found) or key_order.is_negative(bytes))
+  if found == nil then return false end
+  return not (key_order.is_negative(found) or key_order.is_negative(bytes))
 end
 
 local function nearest(keys, plain, name, key)
@@ -151,7 +153,8 @@ function Keyed:__close() return self:close() end
 ---@param keys? sediment.format
 ---@return table
 function keyed.wrap(plain, keys)
-  return keys and setmetatable({ plain = plain, key_format = keys }, Keyed) or plain
+  if not keys then return plain end
+  return setmetatable({ plain = plain, key_format = keys }, Keyed)
 end
 
 --- The reverse of `wrap`.

@@ -1,14 +1,14 @@
--- incr and expire. They log the result, because compaction would drop an increment. Each takes the
--- `modify` function of a table, a transaction or a job, and that function's first argument.
+-- What incr and expire write. They log the result, because compaction would drop an increment.
+-- Each takes the `modify` function of a table, a transaction or a job (conditional_writes.lua), and
+-- that function's first argument.
 local access = require "sediment.table.rules.access"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
 local shown_key = require "sediment.table.values.shown_key"
 local usage = require "sediment.base.usage"
-local write = require "sediment.table.write"
 
-local atomic = {}
+local incr_expire = {}
 
 local EXACT = 2 ^ 53
 local SYNC = { sync = true }
@@ -20,23 +20,13 @@ local function apply(modify, writer, tbl, key, change)
   return modify(writer, tbl, key, change)
 end
 
---- Any other read-modify-write on a table. Returns as put, or false if it wrote nothing.
----@param tbl table
----@param key string
----@param decide sediment.table.decide
----@param options? table of the append
----@return any, any, string?
-function atomic.modify(tbl, key, decide, options)
-  local change = { method = "modify", decide = decide, options = options }
-  return apply(write.modify, nil, tbl, key, change)
-end
-
 local function missing(key) return nil, "there is no key " .. shown_key(key), "not_found" end
 
 -- ---- incr ----
 
 local function check_number(argument, name, n)
-  if type(n) ~= "number" or n ~= n or math.abs(n) == math.huge then
+  local is_finite = type(n) == "number" and math.abs(n) < math.huge
+  if not is_finite then
     usage.reject("incr", argument, name .. ": finite number expected, got " .. check.shown(n))
   end
 end
@@ -45,7 +35,7 @@ end
 ---@param step any
 ---@param options any
 ---@return number step, number? init, integer? ttl_ms, boolean? sync
-function atomic.incr_arguments(signature, step, options)
+function incr_expire.incr_arguments(signature, step, options)
   if step == nil then step = 1 else check_number(signature.shift + 2, "step", step) end
   if options == nil then return step end
   local argument = signature.shift + 3
@@ -71,13 +61,14 @@ local function sum_of(a, b)
   local is_integer = number_type and number_type(sum) == "integer"
   if is_integer then
     local has_wrapped = (sum < a) ~= (b < 0)
-    return not has_wrapped and sum or nil
+    if has_wrapped then return nil end
+    return sum
   end
   if math.max(math.abs(a), math.abs(b), math.abs(sum)) >= EXACT then return nil end
   return to_integer and to_integer(sum) or sum
 end
 
-atomic.sum = sum_of
+incr_expire.sum = sum_of
 
 ---@param modify sediment.table.modify
 ---@param writer any
@@ -88,14 +79,18 @@ atomic.sum = sum_of
 ---@param ms? integer
 ---@param sync? boolean
 ---@return number?, string?, string?
-function atomic.incr(modify, writer, tbl, key, step, init, ms, sync)
+function incr_expire.incr(modify, writer, tbl, key, step, init, ms, sync)
   local old, sum
   local format = tbl.format
   if format and not format.is_number then
     usage.raise(("incr: the values of the format %s are not numbers"):format(format.name))
   end
   local function decide(text, deadline, now)
-    if text then old = stored_number(format, text) else old, deadline = init, ms and now + ms end
+    if text then
+      old = stored_number(format, text)
+    else -- Only the call that creates the key sets its deadline.
+      old, deadline = init, ms and now + ms
+    end
     sum = old and sum_of(old, step)
     if not sum then return nil end
     if format then return (format.encode(sum)), deadline end
@@ -122,7 +117,7 @@ end
 ---@param ttl any
 ---@param options any
 ---@return sediment.table.change
-function atomic.expiry(signature, ttl, options)
+function incr_expire.expiry(signature, ttl, options)
   local ms = access.ttl_ms("expire", signature.shift + 2, ttl == nil and "" or ttl)
   local change = { method = "expire", keeps_headers = true }
   function change.decide(text, _, now) return text, ms and now + ms end
@@ -139,11 +134,11 @@ end
 ---@param key string
 ---@param change sediment.table.change from `expiry`
 ---@return true?, string?, string?
-function atomic.expire(modify, writer, tbl, key, change)
+function incr_expire.expire(modify, writer, tbl, key, change)
   local offset, message, code = apply(modify, writer, tbl, key, change)
   if offset == false then return missing(key) end
   if not offset then return nil, message, code end
   return true
 end
 
-return atomic
+return incr_expire

@@ -16,24 +16,32 @@ local IDLE = "sediment: the table %s calls on_change only after its first use in
 local function open(self, method)
   if self.closed then error("use after close: the table is closed", 3) end
   local tbl, message, code = self.open()
-  if tbl and not (self.opened or self.closed) then self.opened = tbl end
-  if tbl and tbl ~= self.opened then tbl:close() end
+  if tbl then
+    local is_needed = not (self.opened or self.closed)
+    if is_needed then self.opened = tbl end
+    if tbl ~= self.opened then tbl:close() end
+  end
   if self.closed then return nil, "the table was closed while it opened", "closed" end
   return self.opened, message, code
 end
 
 local function start(self)
-  local ok, tbl, message = true, self.opened or self.closed, nil
-  if not tbl then ok, tbl, message = pcall(open, self, "kv") end
+  if self.opened or self.closed then
+    self.is_starting = false
+    return
+  end
+  local ok, tbl, message = pcall(open, self, "kv")
   self.is_starting = false
-  if ok and tbl or self.closed then return end
+  local has_opened = ok and tbl
+  if has_opened or self.closed then return end
   self.scheduler:log(("sediment: cannot open the table %s: %s"):format(self.name, message or tbl))
 end
 
 -- A phase that cannot wait for a cluster would otherwise fail at every use.
 local function open_for_use(self, method)
   self.scheduler:check_forked(method)
-  if self.follows and not (self.is_starting or self.scheduler:allows "wait") then
+  local may_start = self.follows and not self.is_starting
+  if may_start and not self.scheduler:allows "wait" then
     self.is_starting = true
     if not self.scheduler:spawn(start, self) then self.is_starting = false end
   end
@@ -46,7 +54,7 @@ for name, row in pairs(methods.ROWS) do
     local tbl, message, code = self.opened, nil, nil
     if not tbl then tbl, message, code = open_for_use(self, name) end
     if tbl then return tbl[name](tbl, a, b, c) end
-    if row.raises then errors.must(nil, message, code) end
+    if row.raises then errors.fail(code, message) end
     return nil, message, code
   end
 end

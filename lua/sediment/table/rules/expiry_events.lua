@@ -8,7 +8,8 @@ local expiry = {}
 ---@param deadline integer|false|nil
 ---@return boolean
 function expiry.has_passed(tbl, deadline)
-  return deadline and deadlines.has_passed(tbl, deadline) or false
+  if not deadline then return false end
+  return (deadlines.has_passed(tbl, deadline))
 end
 
 --- Whether a value had expired when a record replaced it. The record's timestamp decides, so that
@@ -20,7 +21,8 @@ end
 ---@param new_deadline integer? of the record
 ---@return boolean
 function expiry.precedes(tbl, deadline, timestamp, new_deadline)
-  if not (deadline and timestamp) or deadline == new_deadline then return false end
+  if not (deadline and timestamp) then return false end
+  if deadline == new_deadline then return false end
   return deadline <= timestamp and expiry.has_passed(tbl, deadline)
 end
 
@@ -31,7 +33,8 @@ end
 ---@param timestamp any
 ---@return boolean
 function expiry.is_hidden(tbl, deadline, timestamp)
-  return expiry.has_passed(tbl, deadline) and (tonumber(timestamp) or math.huge) < deadline
+  if not expiry.has_passed(tbl, deadline) then return false end
+  return (tonumber(timestamp) or math.huge) < deadline
 end
 
 --- The deadline of the key's stored value, if that is the case.
@@ -41,7 +44,8 @@ end
 ---@return integer?
 function expiry.hidden_by(tbl, key, timestamp)
   local _, deadline = tbl.holds(tbl, key)
-  return expiry.is_hidden(tbl, deadline, timestamp) and deadline or nil
+  if expiry.is_hidden(tbl, deadline, timestamp) then return deadline end
+  return nil
 end
 
 return expiry

@@ -4,7 +4,7 @@ local failures = require "sediment.table.update.failures"
 local position = require "sediment.topic.position"
 local same_log = require "sediment.table.update.same_log"
 
-local samples = {}
+local fingerprints = {}
 
 -- Each place costs a fetch, so their number does not grow with the partitions.
 local PLACES, RECORDS = 4, 32
@@ -49,7 +49,7 @@ end
 ---@param tbl table
 ---@param range sediment.table.sample_range
 ---@return sediment.fingerprint?
-function samples.first_in(tbl, range)
+function fingerprints.first_in(tbl, range)
   return search(tbl, range, function(offset, key, value, timestamp, headers)
     if offset >= range.to then return false end
     return position.fingerprint {
@@ -61,7 +61,7 @@ end
 --- Returns the fingerprints for the snapshot of an in-memory table, by partition.
 ---@param tbl table
 ---@return table<integer, sediment.fingerprint[]>
-function samples.take(tbl)
+function fingerprints.take(tbl)
   local ranges, total = {}, 0
   for p = 0, tbl.partitions - 1 do
     local from, to = tbl.starts[p] or 0, tbl.positions[p] or 0
@@ -71,13 +71,13 @@ function samples.take(tbl)
   -- recreated meanwhile, the old ones cause one needless rebuild.
   local kept = taken[tbl]
   if kept and total < 2 * kept.total then return kept.fingerprints end
-  local fingerprints = {}
+  local by_partition = {}
   for _, place in ipairs(spread(ranges)) do
-    local list = fingerprints[place.p] or {}
-    fingerprints[place.p], list[#list + 1] = list, samples.first_in(tbl, place)
+    local list = by_partition[place.p] or {}
+    by_partition[place.p], list[#list + 1] = list, fingerprints.first_in(tbl, place)
   end
-  taken[tbl] = { total = total, fingerprints = fingerprints }
-  return fingerprints
+  taken[tbl] = { total = total, fingerprints = by_partition }
+  return by_partition
 end
 
 local function has_build(map, build) return select(3, map:count()) == build end
@@ -96,7 +96,7 @@ end
 ---@param count integer of partitions
 ---@param build integer the one that is being updated
 ---@return boolean
-function samples.differ_from_file(tbl, count, build)
+function fingerprints.differ_from_file(tbl, count, build)
   local map, ranges = tbl.map, {}
   -- During a rebuild, reads return the previous file, which is already known to be outdated.
   if not has_build(map, build) then return false end
@@ -117,4 +117,4 @@ function samples.differ_from_file(tbl, count, build)
   return false
 end
 
-return samples
+return fingerprints

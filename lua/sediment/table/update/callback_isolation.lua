@@ -18,7 +18,9 @@ local EXITED = "ngx.exit was called in a table's callback; remove the call and r
 ---@return boolean
 function isolation.is_needed(update)
   local tbl = update.tbl
-  return tbl.has_callbacks and not update.renew_ms and tbl.scheduler:is_lasting()
+  local is_isolated = update.renew_ms ~= nil
+  if is_isolated then return false end
+  return tbl.has_callbacks and tbl.scheduler:is_lasting()
 end
 
 --- Whether a function that was given to `run` should return MORE.

@@ -11,7 +11,7 @@ local check = require "sediment.base.check"
 local partitioner = require "sediment.topic.partitioner"
 local versions = require "sediment.table.rules.versions"
 
-local placement = {}
+local partitioning = {}
 
 local function other_partitions(tbl, key, text, timestamp, p)
   local now = tbl.log.now(tbl.store)
@@ -32,7 +32,8 @@ end
 local function may_lose(tbl, key, text, options, holder, p)
   if holder == false then return true end
   if options and (options.partition or options.timestamp) then return true end
-  return text ~= nil and tbl.partitions > 1 and tbl.forgotten_in(tbl, key, p, -1)
+  if text == nil or tbl.partitions == 1 then return false end
+  return tbl.forgotten_in(tbl, key, p, -1)
 end
 
 --- Returns the key's own partition, and the others that must be written before it, if any.
@@ -47,16 +48,18 @@ end
 ---@return integer? partition
 ---@return integer[]? others
 ---@return boolean is_held whether the table has a version of the key
-function placement.of(tbl, key, text, options, must_win)
+function partitioning.of(tbl, key, text, options, must_win)
   local holder, is_extended = tbl.locate(tbl, key)
   local is_held = holder and true or false
   local p = options and check.position(options.partition) or holder
   if not p and not must_win then return nil, nil, is_held end
   p = p or partitioner.partition(tbl.log.partitioner(tbl.topic), key, tbl.partitions)
-  if is_extended or must_win and may_lose(tbl, key, text, options, holder, p) then
-    return p, other_partitions(tbl, key, text, options and options.timestamp, p), is_held
+  local may_need_others = is_extended
+  if must_win and not is_extended then
+    may_need_others = may_lose(tbl, key, text, options, holder, p)
   end
-  return p, nil, is_held
+  if not may_need_others then return p, nil, is_held end
+  return p, other_partitions(tbl, key, text, options and options.timestamp, p), is_held
 end
 
-return placement
+return partitioning

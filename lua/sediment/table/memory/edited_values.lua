@@ -10,11 +10,11 @@ local lookahead = require "sediment.table.memory.lookahead"
 local origins = require "sediment.table.memory.origins"
 local published = require "sediment.table.memory.published"
 
-local invalidation = {}
+local edited_values = {}
 
 ---@param tbl table
 ---@param key string
-function invalidation.mark(tbl, key)
+function edited_values.mark(tbl, key)
   if tbl.decode and type(tbl.values[key]) == "table" then tbl.edited[key] = true end
   local old = tbl.before and published.entries(tbl.before)[key]
   if old and old.text then old.is_edited = true end
@@ -28,7 +28,7 @@ end
 ---@param p integer
 ---@param offset integer
 ---@return any
-function invalidation.copy(tbl, key, value, old, p, offset)
+function edited_values.copy(tbl, key, value, old, p, offset)
   local text = tbl.texts and tbl.texts[key]
   if old then text = old.text end
   if text then return (tbl.decode(text, key, p, offset)) end
@@ -55,14 +55,14 @@ end
 --- Before a change, so that on_change gets the old value as it was in the log.
 ---@param tbl table
 ---@param key string
-function invalidation.try_restore(tbl, key)
+function edited_values.try_restore(tbl, key)
   if tbl.on_change and tbl.edited[key] then pcall(decode_again, tbl, key) end
 end
 
 --- Raises its failures, as reads do.
 ---@param tbl table
 ---@param key string
-function invalidation.restore(tbl, key)
+function edited_values.restore(tbl, key)
   for _ = 1, 3 do
     if not tbl.edited[key] then return end
     local done, message, code = decode_again(tbl, key)
@@ -74,8 +74,8 @@ function invalidation.restore(tbl, key)
 end
 
 ---@param tbl table
-function invalidation.restore_all(tbl)
-  while next(tbl.edited) do invalidation.restore(tbl, next(tbl.edited) --[[@as string]]) end
+function edited_values.restore_all(tbl)
+  while next(tbl.edited) do edited_values.restore(tbl, next(tbl.edited) --[[@as string]]) end
 end
 
-return invalidation
+return edited_values

@@ -1,7 +1,7 @@
--- A snapshot of a shared table for a change feed: its file, pinned (csrc/lua/table/pin.c), and how
+-- A view of a shared table for a change feed: its pinned file (csrc/lua/table/pin.c), and how
 -- far it had read each partition.
 
----@class sediment.table.snapshot
+---@class sediment.table.view
 ---@field pin any false if the table had no file
 ---@field heap_end integer
 ---@field partitions integer
@@ -12,8 +12,8 @@
 ---@field own table<integer, table> copies of the overlay's partitions
 ---@field build integer?
 ---@field topic any
-local Snapshot = {}
-Snapshot.__index = Snapshot
+local View = {}
+View.__index = View
 
 local NONE = {}
 local UNREAD = { position = 0, checked = 0, start = 0, purge_floor = -1 }
@@ -23,10 +23,10 @@ local function new(topic, overlay, pin, heap_end, partitions, build, is_expiring
   local self = setmetatable({
     topic = topic, overlay = overlay, own = NONE, pin = pin or false, heap_end = heap_end or 0,
     partitions = partitions or 0, build = build, is_expiring = is_expiring or false,
-    is_skewed = not overlay and is_skewed or false, is_abridged = is_abridged or false,
-  }, Snapshot)
+    is_skewed = is_skewed or false, is_abridged = is_abridged or false,
+  }, View)
   if not overlay then return self end
-  self.own = {}
+  self.own, self.is_skewed = {}, false
   for p, own in pairs(overlay.partitions) do
     self.own[p] = {
       position = own.position, checked = own.checked, start = own.start,
@@ -40,12 +40,12 @@ end
 local function pinned(topic, overlay, pin, ...) return pin and new(topic, overlay, pin, ...) end
 
 --- Before the table had any key.
----@return sediment.table.snapshot
-function Snapshot.empty() return new(false, false) end
+---@return sediment.table.view
+function View.empty() return new(false, false) end
 
 ---@param tbl table
----@return sediment.table.snapshot|false false if the table must be updated first
-function Snapshot.of(tbl)
+---@return sediment.table.view|false false if the table must be updated first
+function View.of(tbl)
   local source = tbl.source
   if not source then return false end
   if source == tbl.map then return pinned(tbl.topic, false, source:pin()) end
@@ -54,13 +54,13 @@ function Snapshot.of(tbl)
 end
 
 --- The present state of the same file.
----@return sediment.table.snapshot|false
-function Snapshot:again() return pinned(self.topic, false, self.pin:again()) end
+---@return sediment.table.view|false
+function View:again() return pinned(self.topic, false, self.pin:again()) end
 
 --- An overlay shows the file wherever that is ahead of it.
 ---@param p integer
 ---@return integer position, integer checked, integer start, integer purge_floor
-function Snapshot:partition(p)
+function View:partition(p)
   local position, checked, start, floor
   if self.pin then position, checked, start, floor = self.pin:partition(p) end
   if not position then position, checked, start, floor = 0, 0, 0, -1 end
@@ -73,18 +73,20 @@ end
 ---@param tbl table
 ---@param p integer
 ---@return number?
-function Snapshot:read_at(tbl, p)
+function View:read_at(tbl, p)
   if self.own[p] then return self.own[p].read_at end
-  local read_ms = tbl.log.read_at and self.pin and select(5, self.pin:partition(p))
-  return read_ms and tbl.log.read_at(tbl, read_ms) or nil
+  if not (tbl.log.read_at and self.pin) then return nil end
+  local read_ms = select(5, self.pin:partition(p))
+  if not read_ms then return nil end
+  return tbl.log.read_at(tbl, read_ms)
 end
 
---- A key's entry at this snapshot or later. Without an overlay it comes from the pinned file, whose
+--- A key's entry at this view or later. Without an overlay it comes from the pinned file, whose
 --- heap then lists any change since. The value is false if the file or overlay is unusable.
 ---@param key string
 ---@return string|false|nil value, integer? offset, integer? partition
 ---@return integer? timestamp, integer? deadline
-function Snapshot:entry(key)
+function View:entry(key)
   if not self.overlay then
     local value, offset, p, _, _, timestamp, deadline = self.pin:find(key)
     return value, offset, p, timestamp, deadline
@@ -97,7 +99,7 @@ end
 ---@param key string
 ---@param p integer
 ---@return boolean
-function Snapshot:is_spread(key, p)
+function View:is_spread(key, p)
   local value, holder, is_extended, _
   if self.overlay then
     holder, is_extended = self.overlay:locate(key)
@@ -108,18 +110,18 @@ function Snapshot:is_spread(key, p)
   return holder ~= nil and holder ~= p
 end
 
---- Whether only the records between the snapshots have changed the table, and whether there are
+--- Whether only the records between the views have changed the table, and whether there are
 --- any. Both are of one topic.
----@param later sediment.table.snapshot
+---@param later sediment.table.view
 ---@return boolean is_continuous, boolean? has_records
-function Snapshot:leads_to(later)
+function View:leads_to(later)
   local has_records = false
   for p = 0, math.max(self.partitions, later.partitions) - 1 do
     local from, _, old_start, old_floor = self:partition(p)
     local to, _, start, floor = later:partition(p)
     if to < from or start ~= old_start then return false end
     if floor ~= old_floor and later.partitions > 1 then return false end
-    has_records = has_records or to > from
+    if to > from then has_records = true end
   end
   return not self.is_expiring, has_records
 end
@@ -128,8 +130,9 @@ end
 ---@param p integer
 ---@param offset integer
 ---@return boolean
-function Snapshot:has_applied(p, offset)
-  return self.pin and (self.pin:partition(p) or 0) > offset
+function View:has_applied(p, offset)
+  if not self.pin then return false end
+  return (self.pin:partition(p) or 0) > offset
 end
 
 --- Whether the file has that record of the key or a later one, and so will show its deletion.
@@ -137,13 +140,13 @@ end
 ---@param p integer
 ---@param offset integer
 ---@return boolean
-function Snapshot:covers(key, p, offset)
+function View:covers(key, p, offset)
   if not self:has_applied(p, offset) then return false end
   return self.pin:find(key) and true or false
 end
 
-function Snapshot:close()
+function View:close()
   if self.pin then self.pin:close() end
 end
 
-return Snapshot
+return View

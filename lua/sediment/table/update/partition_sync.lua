@@ -44,7 +44,8 @@ local REFRESH_MS = 3600 * 1000
 ---@return string action
 ---@return sediment.table.bounds
 function sync.next(tbl, p, progress, reads)
-  local read_at = reads == 0 and progress.read_at or nil
+  local read_at
+  if reads == 0 then read_at = progress.read_at or nil end
   if read_at and progress.kept_since then
     read_at = math.min(read_at, progress.kept_since + REFRESH_MS)
   end
@@ -81,7 +82,8 @@ end
 ---@return table reader
 function sync.reader(round, p, from, to, is_mark)
   local tbl = round.tbl
-  local timeout = tbl.fetch_timeout and tbl.fetch_timeout:claim() or nil
+  local timeout
+  if tbl.fetch_timeout then timeout = tbl.fetch_timeout:claim() end
   local reader = failures.must(
     tbl.log.reader(tbl.topic, p, from, is_mark or false, to, tbl.keep_lease, timeout))
   if not to or tbl.log.reports_compaction then return reader end

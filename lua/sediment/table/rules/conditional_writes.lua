@@ -1,4 +1,5 @@
--- Writes that depend on a key's present entry: add, incr, expire, if_offset and keep_ttl.
+-- Writes that depend on a key's present entry: add, if_offset and keep_ttl. It also carries out
+-- the changes that incr_expire.lua decides.
 --
 -- `resolve` decides what to write. A table, a transaction and a job each have a `modify` function
 -- around it, which ensures that the key is unchanged when the record is appended.
@@ -16,7 +17,7 @@ local shown_key = require "sediment.table.values.shown_key"
 local source_header = require "sediment.metadata.source_header"
 local transient = require "sediment.base.transient"
 
-local changes = { TRIES = 10000 } -- Each failed try means that another writer has succeeded.
+local conditional = { TRIES = 10000 } -- Each failed try means that another writer has succeeded.
 
 local NONE = {}
 local AGAIN = "again" -- The table must be updated first.
@@ -36,11 +37,11 @@ local AGAIN = "again" -- The table must be updated first.
 ---@field keeps_headers? boolean
 
 --- Returns as put, or false if it wrote nothing.
----@alias sediment.table.modify fun(writer: any, state: table, key: string, change: table): ...
+---@alias sediment.table.modify fun(writer: any, tbl: table, key: string, change: table): ...
 
 ---@param change sediment.table.change
 ---@return nil, string, string
-function changes.unsupported(change)
+function conditional.unsupported(change)
   local name = change.method
   if name == "put" or name == "delete" then
     name = change.keeps_ttl and "keep_ttl" or "if_offset"
@@ -51,7 +52,7 @@ end
 ---@param change sediment.table.change
 ---@param key string
 ---@return nil, string, string
-function changes.starved(change, key)
+function conditional.starved(change, key)
   local message = "key " .. shown_key(key) .. " keeps being changed by other writers"
   if change.if_offset ~= nil then return nil, message, "conflict" end
   return transient.fail(message, "busy")
@@ -59,7 +60,8 @@ end
 
 local function describe(offset)
   if offset == access.UNCOMMITTED then return "already written and not yet committed" end
-  return offset and ("at offset %.0f"):format(offset) or "absent"
+  if not offset then return "absent" end
+  return ("at offset %.0f"):format(offset)
 end
 
 -- Returns why the key is not as expected, or nil.
@@ -112,7 +114,7 @@ local function options_of(change, tbl, is_live, deadline)
   return options
 end
 
--- Returns as changes.resolve, or AGAIN.
+-- Returns as conditional.resolve, or AGAIN.
 local function resolve(change, tbl, key, own, instant)
   local text, offset, p, deadline = read(change, tbl, key, own, instant)
   if text == false then return AGAIN end
@@ -148,14 +150,14 @@ end
 ---@param own? sediment.table.own the writer's buffered write of the key
 ---@param instant? sediment.table.instant
 ---@return boolean?, any, any, integer?, integer?, integer?
-function changes.resolve(change, tbl, key, own, instant)
-  for _ = 1, changes.TRIES do
+function conditional.resolve(change, tbl, key, own, instant)
+  for _ = 1, conditional.TRIES do
     local result, text, options, offset, p, deadline = resolve(change, tbl, key, own, instant)
     if result ~= AGAIN then return result --[[@as boolean?]], text, options, offset, p, deadline end
     local updated, message, code = tbl.read_on(tbl)
     if not updated then return nil, message, code end
   end
-  return changes.starved(change, key)
+  return conditional.starved(change, key)
 end
 
-return changes
+return conditional

@@ -26,7 +26,7 @@ function steps.yield(tbl, status, count)
   local scheduler = tbl.scheduler
   if not scheduler:can_yield() then
     if tbl.must_block or scheduler:allows "wait" then return true end
-    tbl.is_lagging = tbl.is_lagging or count >= STEPS_WITHOUT_YIELD
+    if count >= STEPS_WITHOUT_YIELD then tbl.is_lagging = true end
     return not tbl.is_lagging
   end
   if status == steps.LOCKED or core.monotonic_ms() - slice_began >= SLICE_MS then
@@ -37,8 +37,10 @@ function steps.yield(tbl, status, count)
 end
 
 local function must_block(tbl)
-  if not tbl.is_current or tbl.log.waits_on_network or tbl.closed then return false end
-  return not tbl.scheduler:allows "wait" and (tbl.source or tbl.map:count())
+  local is_local_kv = tbl.is_current and not tbl.log.waits_on_network
+  if not is_local_kv or tbl.closed then return false end
+  if tbl.scheduler:allows "wait" then return false end
+  return tbl.source or tbl.map:count()
 end
 
 --- Calls `update(tbl, argument)` for a read. A built kv must then return the value, so it blocks
@@ -97,7 +99,7 @@ function steps.reopen(tbl)
   local has_updated = tbl.source and not tbl.offline
   if has_updated or not tbl.scheduler:can_yield() then return true end
   tasks.finish(tbl.scheduler, core.begin_reopen(tbl.map))
-  return not (tbl.closed or tbl.life.closed)
+  return not backend.is_closed(tbl)
 end
 
 --- Updates a table from a local store.

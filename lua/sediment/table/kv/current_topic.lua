@@ -46,7 +46,8 @@ end
 local function contents_of(tbl)
   local keys, _, build = tbl.source:count()
   if keys == 0 then return "empty" end
-  return tbl.source == tbl.map and build or tbl.source
+  if tbl.source ~= tbl.map then return tbl.source end
+  return build or tbl.source
 end
 
 -- On a cluster, a rebuild or a first key may mean a new topic, with the brokers' defaults.
@@ -74,7 +75,8 @@ local function never() return false end
 
 -- Until the topic is usable again, reads of a table that follows it raise that failure.
 local function note_cluster_result(tbl, message, code)
-  if code and code ~= "unknown_topic" and code ~= "policy" then return end
+  local is_unusable = code == "unknown_topic" or code == "policy"
+  if code and not is_unusable then return end
   tbl.kv.message, tbl.kv.code = message, code
   if tbl.kv.follows_cluster then tbl.is_current = code ~= nil and never end
 end
@@ -94,7 +96,8 @@ function kv_topic.update(tbl, update, finish)
     if not done then return nil, message, code end
     return update(tbl, finish)
   end
-  if done and not (tbl.offline and tbl.offline.is_away) then
+  local is_offline = tbl.offline and tbl.offline.is_away
+  if done and not is_offline then
     done, message, code = backend.unless_closed(tbl, check_rebuilt)
   end
   note_cluster_result(tbl, message, code)

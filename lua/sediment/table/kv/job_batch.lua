@@ -48,7 +48,8 @@ end
 ---@return true?, string?, string?
 function Batch:update(tbl, update)
   local last, writes = self.updates[tbl], tbl.log.own_writes(tbl.name)
-  if last and last.writes == writes and core.monotonic_ms() < last.until_ms then return true end
+  local is_recent = last and core.monotonic_ms() < last.until_ms
+  if is_recent and last.writes == writes then return true end
   local done, message, code = update(tbl)
   if not done then return nil, message, code end
   self.updates[tbl] = { writes = writes, until_ms = core.monotonic_ms() + LONGEST_MS }
