@@ -70,7 +70,7 @@ static uint64_t add_record(lua_State *L, uint64_t h, bool with_times) {
 
 /* core.digest(before, {records} or a record buffer, with_times) -> 16 hex digits. `before` is what the records in front of them gave; "" : there are none */
 int sdml_digest(lua_State *L) {
-  char text[DIGITS + 1];
+  char text[DIGITS];
   uint64_t h = strtoull(luaL_checkstring(L, 1), NULL, 16);
   bool with_times = lua_toboolean(L, 3) != 0;
   const sdml_buffer *buffer = lua_istable(L, 2) ? NULL : luaL_checkudata(L, 2, SDML_BUFFER);
@@ -81,7 +81,7 @@ int sdml_digest(lua_State *L) {
     h = add_record(L, h, with_times);
     lua_pop(L, 1);
   }
-  snprintf(text, sizeof text, "%016" PRIx64, h);
-  lua_pushstring(L, text);
+  for (int i = DIGITS - 1; i >= 0; i--, h >>= 4) text[i] = "0123456789abcdef"[h & 15];
+  lua_pushlstring(L, text, DIGITS);
   return 1;
 }

@@ -32,7 +32,8 @@ local function describe_fixture(archive, has_marks)
   end)
   after_each(jobs.cleanup)
 
-  for name, expected in pairs { plain = "d", late = "d", grown = "", compacted = "" } do
+  local EXPECTED = { plain = "d", late = "d", read = "d", grown = "", compacted = "" }
+  for name, expected in pairs(EXPECTED) do
     it("offers only the real deletions of the topic " .. name, function()
       assert.equal(expected, deletions(name))
     end)
@@ -42,6 +43,18 @@ local function describe_fixture(archive, has_marks)
     assert.equal("d", deletions "taken")
     local state = assert(store:table("taken.g.state", { shared = true, ordered = true }))
     assert.is_nil(state:range { prefix = "x" }())
+  end)
+
+  it("knows an expiry that an older machine sends after its value has left the log", function()
+    local topic = assert(store:topic("relayed", {}))
+    require("sediment.topic.unmarked_expiries").expect(topic, 0) -- as a mirror does
+    assert(topic:append("a", "a", { ttl = 1000 }) and topic:append("b", "b", { ttl = 2000 }))
+    assert.equal("", deletions "relayed")
+    assert(topic:delete_records(2))
+    for _, key in ipairs { "a", "b" } do
+      assert(topic:append(key, nil, { timestamp = WRITTEN + 1000 }))
+    end
+    assert.equal("b", deletions "relayed")
   end)
 
   it("offers later deletions that look like expiries, also after a restart", function()

@@ -14,19 +14,24 @@ end
 local plain, grown = topic_with("plain", {}), topic_with("grown", {})
 local late = topic_with("late", { message_timestamp_type = "LogAppendTime" })
 local compacted = topic_with("compacted", { cleanup_policy = "compact" })
-local taken = topic_with("taken", {})
+local taken, read = topic_with("taken", {}), topic_with("read", { cleanup_policy = "compact" })
 
-local queue = assert(store:queue("taken", { group = "g" }))
-assert(queue:ack(assert(queue:take { max = 4 })))
-assert(queue:close())
+assert(read:append("d", "d"))
+for _, name in ipairs { "taken", "read" } do
+  local queue = assert(store:queue(name, { group = "g" }))
+  assert(queue:ack(assert(queue:take { max = 5 })))
+  assert(queue:close())
+end
 
 now = now + 1000
 assert(grown:alter { partitions = 4 })
 for _, key in ipairs { "a", "b", "c", "d" } do assert(grown:append(key, key, { ttl = "1m" })) end
-for _, topic in ipairs { plain, late, taken } do assert(topic:append("d", nil)) end
+for _, topic in ipairs { plain, late, taken, read } do assert(topic:append("d", nil)) end
 
 now = now + 70000
 assert(store:maintain())
-assert(compacted:roll() and compacted:compact { force = true })
+for _, topic in ipairs { compacted, read } do
+  assert(topic:roll() and topic:compact { force = true })
+end
 assert(taken:delete_records(4)) -- Only the queue's state has these deadlines now.
 assert(store:close())

@@ -36,6 +36,12 @@ function unmarked.are_possible(topic, p, offset)
   return offset < marked_from or receives_unmarked
 end
 
+--- The offset before which an earlier release has written a local partition.
+---@param topic any
+---@param p integer
+---@return integer
+function unmarked.upgrade_offset(topic, p) return (marks_of(topic, p)) end
+
 --- Whether an earlier release has written that part of a local partition.
 ---@param topic any
 ---@param p integer
@@ -120,28 +126,25 @@ local function add_record(self, config, values, key, value, timestamp, headers)
   end
 end
 
--- Returns how many of `most` offsets are left.
+-- Returns how many of `most` records are left.
 local function read_partition(self, config, p, most, pace)
-  local position = math.max(self.positions[p] or 0, must(self.topic:earliest(p)))
-  local to = math.min(self.goals[p], position + most)
-  if position >= to then
-    self.positions[p] = position
-    return most
-  end
+  local position, to = math.max(self.positions[p] or 0, must(self.topic:earliest(p))), self.goals[p]
+  self.positions[p] = position
+  if position >= to or most == 0 then return most end
 
-  local left, range = most - (to - position), { partition = p, from = position, to = to }
+  local range = { partition = p, from = position, to = to }
   if check.is_local(self.topic) then range.on_corrupt = "skip" end -- Its reader reports that.
   self.values[p] = self.values[p] or {}
   for offset, key, value, timestamp, headers in self.topic:records(range) do
     if offset > position then self.first_gaps[p] = self.first_gaps[p] or position end
     if key then add_record(self, config, self.values[p], key, value, timestamp, headers) end
-    position = offset + 1
+    position, most = offset + 1, most - 1
     self.positions[p] = position
     if pace then pace(record_size(key, value, headers)) end
+    if most == 0 then return 0 end
   end
-  if position < to then self.first_gaps[p] = self.first_gaps[p] or position end
   self.positions[p] = to
-  return left
+  return most
 end
 
 local function begin_pass(self)
@@ -152,7 +155,7 @@ local function begin_pass(self)
   self.goals = goals
 end
 
---- Reads at most `most` further offsets. Returns whether it has reached the log ends.
+--- Reads at most `most` further records. Returns whether it has reached the log ends.
 ---@param most number
 ---@param pace? fun(bytes: integer) is called after each record
 ---@return boolean
@@ -181,15 +184,13 @@ function Index:is_expiry(tombstone)
 end
 
 --- Whether compaction has removed what would show that a tombstone of a local topic is an expiry.
---- Earlier releases take it for one.
+--- Call it only where such tombstones are possible.
 ---@param p integer
----@param tombstone { offset: integer, headers: table? }
+---@param tombstone { offset: integer }
 ---@return boolean
 function Index:is_doubtful(p, tombstone)
   local offset = tombstone.offset
-  if tombstone.headers or offset < (self.first_gaps[p] or math.huge) then return false end
-  if not unmarked.is_before_upgrade(self.topic, p, offset) then return false end
-  if not must(self.topic:config())["key.expiry"] then return false end
+  if offset < (self.first_gaps[p] or math.huge) then return false end
   local start, log_end, code, cleaned_end = core.bounds(self.topic, p)
   must(start, log_end, code)
   return offset < cleaned_end

@@ -169,7 +169,7 @@ end
 function Places:committed(topic, p)
   local offset, metadata, code = self.source:committed(topic, p)
   if code then fail(code, metadata) end
-  return offset, metadata
+  if offset then return offset, metadata end
 end
 
 -- -------------------------------------------------------------------------------------------------------------------------- failures

@@ -6,7 +6,8 @@ local position = require "sediment.topic.position"
 
 local layout = {
   IDENTITY = "q", COUNTS = "n",
-  TASKS = "m", DELAYED = "w", DEADLINES = "x", DEAD = "d", -- prefixes
+  TASKS = "m", DELAYED = "w", DEAD = "d", -- prefixes
+  OLD_DEADLINES = "x", DEADLINES = "y", -- see take/old_expiries.lua
   -- The kinds of task: leased, leased after a lease had expired, handed over, and awaiting a retry.
   LEASED = "l", LEASED_AGAIN = "c", HANDED_OVER = "h", WAITING = "r",
   DUE_HEADER = "sediment.due",
@@ -81,6 +82,7 @@ end
 --- Its offset is the next that nobody has taken, and its fingerprint that of the last record.
 ---@class sediment.queue.cursor: sediment.position
 ---@field cleaned integer the cleaned end when the cursor was placed; earlier gaps are no loss
+---@field doubt? integer before it, compaction has removed unread records of an earlier release
 ---@field digest? fun(record: table): string that of the fingerprint, if it is not the usual one
 
 ---@param p integer
@@ -104,27 +106,38 @@ end
 ---@param id string the topic's, in hexadecimal
 ---@param offset integer
 ---@param cleaned integer
----@param last? table the last record before the offset
 ---@return sediment.queue.cursor
-function layout.new_cursor(id, offset, cleaned, last)
-  local fingerprints = last and { position.fingerprint(last) }
-  return { offset = offset, topic_id = id, fingerprints = fingerprints, cleaned = cleaned }
+function layout.new_cursor(id, offset, cleaned)
+  return { offset = offset, topic_id = id, fingerprints = {}, cleaned = cleaned }
+end
+
+--- Moves a cursor in place, since each take does that.
+---@param cursor sediment.queue.cursor
+---@param offset integer
+---@param last? table the last record before the offset
+function layout.move_cursor(cursor, offset, last)
+  cursor.offset, cursor.digest = offset, nil
+  cursor.fingerprints[1] = last and position.fingerprint(last)
 end
 
 ---@param cursor sediment.queue.cursor
 ---@return string
 function layout.encode_cursor(cursor)
-  return (format("%s %d", position.encode(cursor), cursor.cleaned))
+  local text = format("%s %d", position.encode(cursor), cursor.cleaned)
+  if not cursor.doubt or cursor.doubt <= cursor.offset then return text end
+  return (format("%s %d", text, cursor.doubt))
 end
 
 local function timestamp_of(record) return format("%d.", record.timestamp) end
 
 -- Release 0.4.0 knows the last record by its timestamp.
 local function decode_old_cursor(text)
-  local id, offset, cleaned, timestamp = text:match "^(%x+) (%d+) (%-?%d+) %-?%d+ (%-?%d+)"
+  local id, offset, cleaned, doubt, timestamp =
+    text:match "^(%x+) (%d+) (%-?%d+) (%-?%d+) (%-?%d+)"
   require_that(id)
   local cursor = layout.new_cursor(id, tonumber(offset) --[[@as integer]],
     tonumber(cleaned) --[[@as integer]])
+  cursor.doubt = tonumber(doubt) --[[@as integer]]
   if tonumber(timestamp) < 0 then return cursor end
   cursor.fingerprints = { { offset = cursor.offset - 1, digest = timestamp .. "." } }
   cursor.digest = timestamp_of
@@ -134,10 +147,11 @@ end
 ---@param text string
 ---@return sediment.queue.cursor
 function layout.decode_cursor(text)
-  local word, cleaned = text:match "^(%S+) (%-?%d+)"
+  local word, cleaned, doubt = text:match "^(%S+) (%-?%d+) ?(%d*)"
   local cursor = word and position.decode(word) --[[@as sediment.queue.cursor?]]
   if not cursor then return decode_old_cursor(text) end
   cursor.cleaned = tonumber(cleaned) --[[@as integer]]
+  cursor.doubt = tonumber(doubt) --[[@as integer?]]
   return cursor
 end
 
@@ -152,17 +166,29 @@ function layout.cursor_offset(text, id)
   return cursor.offset
 end
 
--- ---- the deadlines that release 0.4.0 has saved ----
+-- ---- deadlines, for the expiries of earlier releases ----
 
+---@param key string
+---@return string
+function layout.key_digest(key) return core.digest("", { { key = key } }) end
+
+---@param deadline integer
+---@param key_digest string
+---@return string
+function layout.deadline_key(deadline, key_digest)
+  return format("%s%013d.%s", layout.DEADLINES, math.min(deadline, layout.LAST_MS), key_digest)
+end
+
+--- The key under which release 0.4.0 has saved the deadline of a record's key.
 ---@param record table
 ---@return string
-function layout.deadline_key(record)
-  return format("x%d.%s", record.partition, core.digest("", { { key = record.key } }))
+function layout.old_deadline_key(record)
+  return format("%s%d.%s", layout.OLD_DEADLINES, record.partition, layout.key_digest(record.key))
 end
 
 ---@param text? string
 ---@return { deadline: integer, timestamp: integer }?
-function layout.decode_deadline(text)
+function layout.decode_old_deadline(text)
   local deadline, timestamp = (text or ""):match "^(%d+) (%-?%d+)"
   return deadline and { deadline = tonumber(deadline), timestamp = tonumber(timestamp) }
 end

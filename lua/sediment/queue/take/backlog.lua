@@ -80,8 +80,8 @@ local function is_unmarked_tombstone(record)
   return not expired.is_marked(nil, record.headers)
 end
 
-local function is_expiry(edit, record)
-  if is_unmarked_tombstone(record) then return old_expiries.includes(edit, record) end
+local function is_expiry(edit, record, doubt)
+  if is_unmarked_tombstone(record) then return old_expiries.includes(edit, record, doubt) end
   return expired.is_marked(record.value, record.headers)
 end
 
@@ -93,14 +93,15 @@ local function warn_of_renewal(edit, record)
 end
 
 -- Returns false if the record must wait for the next transaction.
-local function offer(edit, claim, record)
+local function offer(edit, claim, record, doubt)
   if is_unmarked_tombstone(record) and old_expiries.must_read_more(edit.state, record) then
     claim.awaits_old_expiries = true
     return false
   end
   local size = record_size(record.key, record.value, record.headers)
   if not edit:admits(size) then return false end
-  if is_expiry(edit, record) or edit:drops_expired(record) then return true end
+  if record.value and record.headers then old_expiries.note_value(edit, record) end
+  if is_expiry(edit, record, doubt) or edit:drops_expired(record) then return true end
 
   if record.headers then warn_of_renewal(edit, record) end
   local due = layout.delay_of(record)
@@ -137,21 +138,19 @@ local function compacted_in(reader, from, to, cleaned)
   return math.max(0, math.min(to, cleaned) - from), cleaned
 end
 
--- Returns the offset that it has reached, and the last record that it has passed.
+-- Returns the offset that it has reached, the last record that it has passed, and the new `doubt`.
 local function read(edit, claim, reader, cursor, offset, cleaned)
-  local index, last, compacted, first_gap = 0, nil, 0, nil
+  local index, last, doubt, compacted, first_gap = 0, nil, cursor.doubt, 0, nil
   while #claim.records < claim.max do
     local record, message, code = reader:peek(index)
-    if record and not offer(edit, claim, record) then
+    local reached, gap = record and record.offset or math.max(offset, reader.position), 0
+    if reached > offset then gap, cleaned = compacted_in(reader, offset, reached, cleaned) end
+    if gap > 0 then doubt = old_expiries.doubt_until(edit.state, reader.partition, cleaned) end
+    if record and not offer(edit, claim, record, doubt) then
       claim.has_more = true
       break
     end
-    local reached = record and record.offset or math.max(offset, reader.position)
-    if reached > offset then
-      local count
-      count, cleaned = compacted_in(reader, offset, reached, cleaned)
-      if count > 0 then compacted, first_gap = compacted + count, first_gap or offset end
-    end
+    if gap > 0 then compacted, first_gap = compacted + gap, first_gap or offset end
     if not record then
       offset = reached
       if message then offset = after_failure(edit, claim, reader, reached, message, code) end
@@ -162,7 +161,7 @@ local function read(edit, claim, reader, cursor, offset, cleaned)
   if compacted > 0 and cleaned > cursor.cleaned then
     lose(edit, reader, first_gap, compacted, "compaction has removed them")
   end
-  return offset, last
+  return offset, last, doubt
 end
 
 ---@param edit sediment.queue.edit
@@ -187,13 +186,14 @@ function backlog.take(edit, claim, reader)
       "retention, delete_records or a power failure has removed them")
   end
   reader:seek(from, cleaned)
-  local offset, last = read(edit, claim, reader, cursor, from, cleaned)
+  local offset, last, doubt = read(edit, claim, reader, cursor, from, cleaned)
   if offset == cursor.offset and not is_new then return end
 
   -- Until this has committed, the partition must not look read to its end.
   if is_new or from > cursor.offset then reader.from = -1 end
-  reader.cursor = layout.new_cursor(cursor.topic_id, offset, cursor.cleaned, last)
-  reader.text = layout.encode_cursor(reader.cursor)
+  layout.move_cursor(cursor, offset, last)
+  cursor.doubt = doubt
+  reader.cursor, reader.text = cursor, layout.encode_cursor(cursor)
   edit.tx:put(edit.table, reader.key, reader.text)
   edit.state.has_moved = true
 end
