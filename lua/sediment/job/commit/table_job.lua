@@ -8,7 +8,7 @@ local job_commit = require "sediment.metadata.job_commit"
 local partitions = require "sediment.job.input.partitions"
 local position = require "sediment.topic.position"
 local resume = require "sediment.job.commit.resume"
-local size_limits = require "sediment.job.commit.size_limits"
+local size_limits = require "sediment.job.output.size_limits"
 local transient = require "sediment.base.transient"
 local waits = require "sediment.local.waits"
 

@@ -11,7 +11,7 @@ local history = require "sediment.job.output.history"
 local job_commit = require "sediment.metadata.job_commit"
 local new_store = require "sediment.job.output.store"
 local output_warnings = require "sediment.job.output.warnings"
-local size_limits = require "sediment.job.commit.size_limits"
+local size_limits = require "sediment.job.output.size_limits"
 local stop = require "sediment.job.commit.stop"
 local unchecked_errors = require "sediment.job.output.unchecked_errors"
 

@@ -71,7 +71,8 @@ local function reads_target(self, writer)
   return origins.source_identity(writer) == origins.target_identity(self.target)
 end
 
--- A status alone may be of another mirror with that id, or be inherited from a clone's original.
+-- A status alone may be of another mirror with that id. It is *inherited* if the store is a clone
+-- and its original has written it; then only the records can tell.
 local function check_status(self, id, status, is_inherited)
   local writer = writers_of_source(self)[id]
   if writer and not reads_target(self, writer) then return false end

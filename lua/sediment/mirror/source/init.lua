@@ -256,7 +256,7 @@ function Source:read(p, part, to, records, max_records, max_bytes)
     end
   end
   if result.is_at_end or is_overtaken then self:stop_reading() end
-  must(count, bytes, code)
+  must(count, bytes, code) -- An offset out of range that retention does not explain is a failure.
 
   result.bytes = bytes
   result.may_have_missed = has_gap and may_have_missed_tombstone(self, p, part, to)

@@ -60,7 +60,7 @@ function redelivery.count(state)
     local name, count = reader.name, to - from
     -- The offsets and the saved number agree unless letters were deleted, erased or shared.
     local saved = tonumber(state.table:get(layout.DEAD .. name))
-    local has_erased = state.table:range { prefix = "z" .. id_of(reader), limit = 1 }()
+    local has_erased = state.table:range { prefix = layout.ERASED .. id_of(reader), limit = 1 }()
     if count ~= saved or has_erased or dead_letters.is_shared(state, name) then
       count = 0
       each_letter(state, reader, from, to, function() count = count + 1 end)

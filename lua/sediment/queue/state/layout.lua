@@ -6,7 +6,7 @@ local position = require "sediment.topic.position"
 
 local layout = {
   IDENTITY = "q", COUNTS = "n",
-  TASKS = "m", DELAYED = "w", DEAD = "d", -- prefixes
+  TASKS = "m", DELAYED = "w", DEAD = "d", ERASED = "z", -- prefixes
   OLD_DEADLINES = "x", DEADLINES = "y", -- see take/old_expiries.lua
   -- The kinds of task: leased, leased after a lease had expired, handed over, and awaiting a retry.
   LEASED = "l", LEASED_AGAIN = "c", HANDED_OVER = "h", WAITING = "r",
@@ -100,7 +100,7 @@ function layout.dead_cursor_key(topic, p) return format("e%s %d", topic, p) end
 ---@param letter table
 ---@return string
 function layout.erased_key(id, letter)
-  return format("z%s %d %d", id, letter.partition, letter.offset)
+  return format("%s%s %d %d", layout.ERASED, id, letter.partition, letter.offset)
 end
 
 ---@param id string the topic's, in hexadecimal

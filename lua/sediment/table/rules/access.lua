@@ -199,6 +199,7 @@ end
 ---@return true?, any, any, sediment.table.change?, integer?
 function access.prepare(signature, tbl, method, key, value, options)
   local message, code = tbl.before_write(tbl, key)
+  -- A missing value is a usage error, which `encode` raises instead.
   if message and (value ~= nil or method == "delete") then return nil, message, code end
   local has_encoder = tbl.encode or tbl.format
   if method ~= "delete" and (has_encoder or value == nil) then

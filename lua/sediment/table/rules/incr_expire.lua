@@ -1,6 +1,6 @@
 -- What incr and expire write. They log the result, because compaction would drop an increment.
 -- Each takes the `modify` function of a table, a transaction or a job (conditional_writes.lua), and
--- that function's first argument.
+-- that function's first argument. csrc/store/table/counter.c has a shared table's usual incr.
 local access = require "sediment.table.rules.access"
 local check = require "sediment.base.check"
 local core = require "sediment.core"

@@ -1,4 +1,5 @@
--- Whether a topic's retention can delete live keys, and what a table says about that.
+-- Whether a topic's retention can delete live keys, and what a table says about that: warnings,
+-- errors, and the result of `ttl`.
 --
 -- A table remembers the longest life that its writes have asked for. It compares that with the
 -- configs when it rises, and when `wait`, `stats` or the background finds that they have

@@ -6,6 +6,6 @@ return {
   USUAL = 12 * MIB,
   -- A job with tables and `commit_every`. Its writes take about five times as much memory.
   TABLE_JOB = MIB,
-  -- After a call with a large output, the limit rises to this again. `on_reset` commits at it.
+  -- After a call with a large output, the usual limit rises to this again. `on_reset` commits here.
   LEAST = 4 * MIB,
 }
