@@ -271,7 +271,7 @@ local function is_in_place(self, index, offset)
   local s = self.state
   local at = s.at + index - 1
   if offset == at then return true end
-  if not errors.catch(expired.fill, self, at, offset) then return false end
+  if not errors.catch(target_expiries.fill, self, at, offset) then return false end
   s.at, s.deleted = s.at + offset - at, s.deleted + offset - at
   return true
 end

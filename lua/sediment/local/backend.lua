@@ -291,7 +291,8 @@ function Backend:place(topic, p)
   if p >= count or p < 0 then
     fail("unknown_partition", "topic '%s' has no partition %.0f; it has %d, counted from 0", topic, p, count)
   end
-  fail("fenced", "group '%s': partition %s-%.0f is not assigned to this consumer; call poll() to refresh the assignment", self.group, topic, p)
+  fail("fenced", "group '%s': partition %s-%.0f is not assigned to this consumer; call poll() to refresh the assignment",
+    self.group, topic, p)
 end
 
 -- Completes a list of commits: by which number each partition is this consumer's, and of which topic it is.

@@ -150,7 +150,8 @@ function Places:place(topic, p)
   self:bounds(topic, p)
   if self.deleted[topic] then fail("unknown_topic", DELETED, topic) end
   if not self.group then return added_place(self, topic, p) end
-  fail("fenced", "group '%s': partition %s-%.0f is not assigned to this consumer; call poll() to refresh the assignment", self.group, topic, p)
+  fail("fenced", "group '%s': partition %s-%.0f is not assigned to this consumer; call poll() to refresh the assignment",
+    self.group, topic, p)
 end
 
 --- Where a partition begins and ends; with `ms`, one try that takes no longer.
