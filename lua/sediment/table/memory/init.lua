@@ -59,7 +59,9 @@ local function run_wait(self, deadline)
     self.was_deleted = self.was_deleted or code == "unknown_topic"
     if failures.must(came, message, code) ~= true then return 0 end
     local changes = failures.must(lock.take(self, update))
-    if changes ~= 0 or not self.scheduler:can_yield() or core.monotonic_ms() >= deadline then return changes end
+    if changes ~= 0 or not self.scheduler:can_yield() or core.monotonic_ms() >= deadline then
+      return changes, nil, nil -- Released programs see three results.
+    end
   end
 end
 

@@ -67,7 +67,7 @@ end
 
 -- Takes the results of a request or a wait.
 local function resume(waiter, result, message, code)
-  if is_closed(waiter) then failures.fail("closed", "it was closed during the wait") end
+  if is_closed(waiter) then failures.fail("closed", "the table was closed during the wait") end
   return must(result, message, code)
 end
 
