@@ -104,6 +104,30 @@ describe("a job with tables", function()
     assert.same({ {}, { k2 = "2" } }, { drain(counter()).warnings, contents "counts" })
   end)
 
+  it("notices a deleted table although its record is gone too", function()
+    append(2)
+    assert(drain(counter()))
+    append(1)
+    assert(drain(counter()))
+    assert(store:delete_topic "__sediment_jobs" and store:delete_topic "counts")
+    fails("policy", "'counts'.*recreated", counter())
+    assert(drain(counter { on_reset = clear }))
+    assert.same({ k1 = "1", k2 = "1" }, contents "counts")
+  end)
+
+  it("leaves no idle partition with a commit that asks for on_reset again", function()
+    local script = counter { on_reset = clear }
+    append(0)
+    assert(drain(script))
+    assert(drain(script, { from = "earliest" }))
+    local found = 0
+    for _, commit in pairs(store:group("g").offsets.t) do
+      assert.no_matches("resetting", commit.metadata)
+      found = found + 1
+    end
+    assert.equal(4, found)
+  end)
+
   it("keeps the record's words in its commits while it may not write the record", function()
     local write = JobRecord.write
     finally(function() JobRecord.write = write end)

@@ -20,7 +20,8 @@ local TOO_MANY = "warning: without access to topic %s, a commit has no room to i
 ---@class sediment.job.record_update
 ---@field words sediment.job.commit for the commit of each partition
 ---@field value? string the new record
----@field needs_all_partitions? boolean
+---@field needs_all_partitions? boolean the facts have changed, and a seek of one partition must
+--- not bring older ones back
 
 ---@class sediment.job.record_keeper
 ---@field run sediment.job.run
@@ -132,7 +133,6 @@ function JobRecord:write(tx, update)
   if self.old_key then errors.must(tx:append(self.topic, self.old_key, nil, { partition = 0 })) end
 end
 
--- Every partition gets changed facts, so that a seek of one does not bring older ones back.
 local function commit_without_record(self, facts, has_changed, transact)
   transact { words = check.copy_with(facts, "inputs"), needs_all_partitions = has_changed }
   if job_commit.has_room(facts) or self.has_warned then return end
@@ -140,9 +140,13 @@ local function commit_without_record(self, facts, has_changed, transact)
   self.run.notify(TOO_MANY:format(job_topic.NAME))
 end
 
--- The commits repeat the two facts without which a lost record would lead to a wrong result.
+-- The commits repeat the facts without which a lost record would lead to wrong tables. A copy of
+-- the group to another store has no record either.
 local function words_of(facts, serial)
-  return { record = serial, schema = facts.schema, resetting = facts.resetting }
+  return {
+    record = serial, schema = facts.schema, epoch = facts.epoch, own = facts.own,
+    resetting = facts.resetting,
+  }
 end
 
 local function commit_with_record(self, facts, serial, transact)
@@ -150,7 +154,7 @@ local function commit_with_record(self, facts, serial, transact)
     self.topic = internal_topics.open_job_topic(self.run.options.store)
   end
   local value = job_commit.format_record(check.copy_with(facts, "serial", serial))
-  transact { words = words_of(facts, serial), value = value }
+  transact { words = words_of(facts, serial), value = value, needs_all_partitions = true }
   self.serial, self.old_key = serial, nil
 end
 

@@ -18,7 +18,7 @@ local REREAD = "warning: the job reads each partition without a valid commit fro
 local NO_CHECKPOINT = "warning: the checkpoint of the last commit is not at hand; the job " ..
   "continues without its state, and assumes that its schema is unchanged"
 local NO_RECORD = "warning: the job's record in topic " .. job_topic.NAME .. " is gone; the job " ..
-  "continues, and assumes that its tables were not recreated"
+  "continues from its commits, which may not identify all of its tables"
 local REWOUND = "a seek of its group has moved the job to the log start"
 local NEW_SCHEMA = "the script's schema has changed"
 local HAD_STATE = "its state is in a checkpoint, but the script now has checkpoint = false"
