@@ -36,11 +36,14 @@ count() {
 
 # Prints the reasons for the part's skips, except those that no installation can remove.
 missing_tools() {
+    allowed="LuaJIT's ffi|needs root|right to mount|/proc/|a disk|git history|to trace|stream Lua"
+    # The system's librdkafka may be older than 2.3, but the newest must report topic ids.
+    case $log in *_newest_librdkafka.log) ;; *) allowed="$allowed|no topic ids" ;; esac
     if [ $status -eq 77 ]; then
         tail -n 1 "$log"
     else
         awk '/^Pending -> / { getline name; getline reason; print name ": " reason }' "$log"
-    fi | grep -avE "LuaJIT's ffi|needs root|right to mount|/proc/|a disk|git history|to trace|stream Lua"
+    fi | grep -avE "$allowed"
 }
 
 # The second line of each `times` has the user and system time of the shell's children.

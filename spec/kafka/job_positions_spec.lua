@@ -66,7 +66,7 @@ describe("a job on a cluster", function()
   end
 
   it("is stopped by a table that was refilled with the same records", function()
-    if not kafka.topic_id(input) then return pending "this librdkafka reports no topic ids" end
+    if not kafka.topic_id(input) then return pending "no topic ids" end
     local counts
     local script = {
       exactly_once = true, checkpoint = false,

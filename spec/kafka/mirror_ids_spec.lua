@@ -48,7 +48,7 @@ describe("a mirror with topic ids", function()
 
   local function it_with_ids(title, body)
     it(title, function()
-      if not kafka.topic_id(there.topic) then return pending "needs librdkafka 2.3" end
+      if not kafka.topic_id(there.topic) then return pending "no topic ids" end
       body()
     end)
   end
