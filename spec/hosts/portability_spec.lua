@@ -68,12 +68,12 @@ describe("saved state", function()
       it(("moves from %s to %s and back"):format(first, second), function()
         if not (is_built(first) and is_built(second)) then return pending "needs both Luas" end
         local directory = support.foreign()
-        disk.write(directory .. "table/init.lua", TABLE)
+        disk.write(directory .. "table.lua", TABLE)
         disk.write(directory .. "job.lua", JOB)
         local job = [["$OLDPWD/bin/sediment" run job.lua -q --store store]]
         for count, lua in ipairs { first, second, first } do
           local origin = count == 1 and "log" or "snapshot"
-          assert.equal(("%s %d 1"):format(origin, count), run(directory, lua, "table/init.lua"))
+          assert.equal(("%s %d 1"):format(origin, count), run(directory, lua, "table.lua"))
           assert.equal(count .. " 1 true", run(directory, lua, job))
         end
       end)

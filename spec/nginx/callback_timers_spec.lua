@@ -92,7 +92,8 @@ describe("in nginx", function()
           assert(counts:incr("k", 1, { init = 0 }))
           if record.value == "first" or resets == 0 then return end
           resets = resets - 1
-          assert(store:topic("counts"):append("k", 0))
+          -- In the script's own coroutine, the job would also warn of the write.
+          coroutine.wrap(function() assert(store:topic("counts"):append("k", 0)) end)()
         end,
       })
       assert(job:wait(60000) and store:topic("t"):append("k", "second"))
