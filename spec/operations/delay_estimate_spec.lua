@@ -54,7 +54,7 @@ describe("the plan of a queue", function()
     assert.is_true(state_row().estimate < before.estimate + 200 * #VALUE)
   end)
 
-  it("counts the deadlines of a whole ttl, in the state's log and in its table", function()
+  it("adds nothing for finished tasks with a ttl", function()
     local before = state_row()
     for i = 1, 48 do
       local records = {}
@@ -63,21 +63,9 @@ describe("the plan of a queue", function()
       assert(queue:ack(queue:take { max = 5 }))
       support.now = support.now + HOUR
     end
-    local row, deadlines = state_row(), 1000 * 24 * 5
-    assert.equal("extrapolated", row.ttl_growth)
-    local each = (row.table.estimate - before.table.estimate) / deadlines
-    assert.is_true(each > 250 and each < 600, each)
-    assert.is_true(row.estimate - before.estimate > 3 * 60 * deadlines)
-  end)
-
-  it("names the state if its deadlines show no rate, or no worker has reached them", function()
-    assert(topic:append(nil, "v", { delay = 1 }))
-    assert.is_nil(state_row().ttl_growth)
-    assert(topic:append("k", "v", { ttl = "30d" }))
-    assert.equal("unknown", state_row().ttl_growth)
-    support.now = support.now + 1
-    for task in function() return queue:take() end do assert(queue:ack(task)) end
-    assert.matches("deadlines may still grow.*Add the growth of: [^\n]*t.g.state", shown())
+    local row = state_row()
+    assert.is_nil(row.ttl_growth)
+    assert.is_true(row.estimate < 1.1 * before.estimate, row.estimate / before.estimate)
   end)
 
   it("names the state if its delayed records show no rate", function()

@@ -24,10 +24,6 @@ local DELAY_BASES = {
   extrapolated = "a queue's state, with delayed records arriving for a whole delay",
   unknown = "a queue's state; its delayed records may still grow",
 }
-local DEADLINE_BASES = {
-  extrapolated = "a queue's state, with deadlines arriving for a whole ttl",
-  unknown = "a queue's state; its deadlines may still grow",
-}
 
 local function add_row(rows, name, part, basis)
   local most = part.estimate and units.size(part.estimate) or "-"
@@ -37,11 +33,7 @@ end
 local function basis_of(t)
   if t.basis == "size" and not t.queue then return BASES.size end
   if t.queue and t.estimate then
-    if t.ttl_growth == "unknown" and t.delay_growth ~= "unknown" then
-      return DEADLINE_BASES.unknown
-    end
-    return DELAY_BASES[t.delay_growth] or DEADLINE_BASES[t.ttl_growth]
-      or "a queue's state, with max_pending more tasks"
+    return DELAY_BASES[t.delay_growth] or "a queue's state, with max_pending more tasks"
   end
   if t.growth_per_day then
     return ("%s; about %s a day"):format(t.no_estimate, units.size(t.growth_per_day))
