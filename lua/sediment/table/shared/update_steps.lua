@@ -37,8 +37,7 @@ function steps.yield(tbl, status, count)
 end
 
 local function must_block(tbl)
-  local is_local_kv = tbl.is_current and not tbl.log.waits_on_network
-  if not is_local_kv or tbl.closed then return false end
+  if not tbl.is_current or tbl.log.waits_on_network or tbl.closed then return false end
   if tbl.scheduler:allows "wait" then return false end
   return tbl.source or tbl.map:count()
 end
