@@ -8,9 +8,10 @@ local errors = {}
 local of_program = setmetatable({}, { __mode = "k" }) -- what its callbacks have raised
 
 --- Raises a failure. With further arguments, the message is their format.
----@param code string
----@param message string
+---@param code any
+---@param message any
 ---@param ... any
+---@return any nothing it never returns, so it can end an expression
 function errors.fail(code, message, ...)
   if select("#", ...) > 0 then message = message:format(...) end
   error(core.error(message, code), 0)

@@ -173,6 +173,7 @@ return function(job)
   -- An operator who has moved every partition has chosen to continue with the tables as they are.
   local is_all_moved = is_moved and not job.record.newest.token
   if is_all_moved then saved.own = {} end
+  ---@type string?, string?
   local reason, verdict = lost, nil
   if not (reason or is_all_moved) then reason = change_of_script(job) end
   if not reason then reason, verdict = obstacle(run, saved) end

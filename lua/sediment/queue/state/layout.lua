@@ -280,7 +280,7 @@ end
 function layout.delay_of(record)
   local text = record.headers and last_header(record.headers, layout.DUE_HEADER)
   if not text or #text > 20 or not text:find "^%d+$" then return nil end
-  return math.floor(math.min(tonumber(text), layout.LAST_MS))
+  return math.floor(math.min(tonumber(text) --[[@as number]], layout.LAST_MS))
 end
 
 --- Since when a record can be offered.

@@ -17,6 +17,7 @@ local is_own = setmetatable({}, { __mode = "k" })
 ---@param message any
 function failures.fail(code, message)
   local _, failure = pcall(errors.fail, code, message)
+  ---@cast failure table
   is_own[failure] = true
   error(failure, 0)
 end
