@@ -83,6 +83,39 @@ describe("a job with tables", function()
     fails("policy", "schema has changed", counter { schema = 3 })
   end)
 
+  describe("whose input has been deleted", function()
+    local script
+
+    before_each(function()
+      script = counter { on_reset = clear }
+      append(0)
+      append(1)
+      assert(drain(script))
+      assert(input:delete_records(1, 0) and input:delete_records(1, 1))
+      append(1)
+    end)
+
+    local function keys_after(...)
+      for _, to in ipairs { ... } do positions.seek(store, "g", to, { topics = { "t" } }) end
+      assert(drain(script))
+      return assert(store:kv "counts"):count()
+    end
+
+    it("keeps its tables after a seek to the end, which is also the start", function()
+      assert(input:delete_records(2, 1))
+      assert.equal(2, keys_after "latest")
+    end)
+
+    it("keeps them after a seek to a time that moves no partition backward", function()
+      assert.equal(2, keys_after({ time = 0 }, { time = 0 }))
+      assert.equal(2, tonumber((assert(store:kv "counts"):get "k1")))
+    end)
+
+    it("starts again after a seek to the earliest offsets", function()
+      assert.equal(1, keys_after("latest", "earliest", { time = 0 }))
+    end)
+  end)
+
   it("identifies any number of tables", function()
     local names = {}
     for i = 1, 12 do names[i] = ("x"):rep(200) .. i end

@@ -101,6 +101,7 @@ end
 ---@param topic sediment.topic
 ---@param move table
 ---@param to "earliest"|"latest"|integer|{ time: integer }
+---@return integer start of the log
 local function resolve(topic, move, to)
   local p = move.partition
   local start, stop = must(topic:earliest(p)), must(topic:latest(p))
@@ -122,6 +123,22 @@ local function resolve(topic, move, to)
     local found, _, floor = core.bounds(topic, p)
     move.purge_floor = found and floor >= move.offset and floor or nil
   end
+  return start
+end
+
+local function is_rewind(commit, to, offset)
+  if type(to) == "string" then return to == "earliest" end
+  if offset == commit.offset then return commit.metadata == job_commit.MOVED end
+  return offset < commit.offset
+end
+
+-- A job that was rewound to the log start clears its tables, so it must know why it is there.
+local function metadata_after(commit, to, offset, start)
+  if not (job_commit.parse(commit.metadata) or job_commit.is_moved(commit.metadata)) then
+    return nil
+  end
+  if offset == start and not is_rewind(commit, to, offset) then return job_commit.MOVED_FORWARD end
+  return job_commit.MOVED
 end
 
 --- Repeats the commits that are below the purge floor, marked so that they cause no `resync`.
@@ -188,8 +205,8 @@ function positions.seek(store, group, to, options)
     for p = options.partition or 0, options.partition or must(topic:partitions()) - 1 do
       local commit = status.offsets[name] and status.offsets[name][p]
       local move = { topic = name, partition = p, previous = commit and commit.offset }
-      local metadata = commit and job_commit.moved(commit.metadata)
-      resolve(topic, move, to)
+      local start = resolve(topic, move, to)
+      local metadata = commit and metadata_after(commit, to, move.offset, start)
       moves[#moves + 1], commits[name][p] = move, { offset = move.offset, metadata = metadata }
     end
   end

@@ -5,6 +5,9 @@ local job_commit = {}
 --- What `groups --seek` leaves instead: the offset no longer says how far the output goes.
 job_commit.MOVED = "moved job"
 
+--- The same for an offset that is the log start only because the records before it are deleted.
+job_commit.MOVED_FORWARD = "moved job forward"
+
 --- A checkpoint's commits have the first two groups. A job with tables has the first and the third
 --- in its record, and the fourth in its commits.
 ---@class sediment.job.commit
@@ -117,11 +120,22 @@ end
 ---@return string
 function job_commit.format_record(record) return format_words("tables 1", record, {}) end
 
---- The metadata with which `groups --seek` replaces a commit's.
+---@param metadata? string
+---@return boolean
+function job_commit.is_moved(metadata)
+  return metadata == job_commit.MOVED or metadata == job_commit.MOVED_FORWARD
+end
+
+--- The metadata for a copy of the commit in another store. The position and the start of a job
+--- with tables describe the source's log, and the copy may lack records that its tables count.
 ---@param metadata? string
 ---@return string?
-function job_commit.moved(metadata)
-  if metadata == job_commit.MOVED or job_commit.parse(metadata) then return job_commit.MOVED end
+function job_commit.copied(metadata)
+  local commit = job_commit.parse(metadata)
+  if not (commit and commit.serial) then return metadata end
+  for _, name in ipairs { "at", "start", "floor", "id", "witness" } do commit[name] = nil end
+  commit.incomplete = true
+  return job_commit.format(commit)
 end
 
 -- ---- lists of topics: NAME,NAME or NAME:VALUE,NAME:VALUE ----

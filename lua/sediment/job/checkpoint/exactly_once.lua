@@ -81,7 +81,7 @@ end
 ---@param is_outdated boolean the state is not the one that the commits belong to
 local function resume_partition(self, input, committed, saved, is_outdated)
   local run, output, commit, offset = self.run, self.run.output, committed.job, committed.offset
-  if committed.metadata == job_commit.MOVED and not saved and offset > input.start then
+  if job_commit.is_moved(committed.metadata) and not saved and offset > input.start then
     replay_rules.stop "its state must be rebuilt, but `groups --seek` has replaced its offsets"
   end
   if not commit then return end

@@ -45,21 +45,24 @@ local function is_outdated(committed, epoch)
 end
 
 local function was_moved(job, topic, committed)
-  if committed.metadata == job_commit.MOVED then return true end
+  if job_commit.is_moved(committed.metadata) then return true end
   return not committed.job and job.record.inputs[topic] ~= nil -- by Kafka's tools
 end
 
--- Returns the positions, and whether a seek has set any.
+-- Returns the positions, whether a seek has set any, and whether it may have rewound one.
 local function positions_of(job)
-  local positions, is_moved = {}, false
+  local positions, is_moved, is_rewound = {}, false, false
   for _, input in ipairs(job.run.positions.inputs) do
     local committed = partitions.find(job.commits, input)
     if committed and not is_outdated(committed, job.record.facts.epoch) then
       partitions.set(positions, input.topic, input.partition, position_of(committed))
-      is_moved = is_moved or was_moved(job, input.topic, committed)
+      if was_moved(job, input.topic, committed) then
+        is_moved = true
+        is_rewound = is_rewound or committed.metadata ~= job_commit.MOVED_FORWARD
+      end
     end
   end
-  return positions, is_moved
+  return positions, is_moved, is_rewound
 end
 
 local function is_at_start(run, positions)
@@ -154,8 +157,8 @@ end
 return function(job)
   local run, facts = job.run, job.record.facts
   if run.from ~= nil then return nil, "--from moves the job" end
-  local positions, is_moved = positions_of(job)
-  if is_moved and is_at_start(run, positions) then
+  local positions, is_moved, is_rewound = positions_of(job)
+  if is_rewound and is_at_start(run, positions) then
     run.from = "earliest"
     return nil, REWOUND
   end
