@@ -412,6 +412,30 @@ describe("sediment copy", function()
     return c and c.offset, c and c.metadata
   end
 
+  it("lets a job with tables continue in the target where it has stopped", function()
+    disk.write(directory .. "/count.lua", [[
+      local counts
+      return { group = "g", topics = { "t" }, exactly_once = true, checkpoint = false,
+        init = function(_, own) counts = assert(own:kv "counts") end,
+        on_reset = function() assert(counts:delete "n") end,
+        on_record = function() assert(counts:incr("n", 1, { init = 0 })) end }]])
+    local function run(where, ...)
+      return scripts.sediment(directory, "run", "count.lua", "--store", where, ...)
+    end
+    local topic = store:topic("t", {})
+    for _ = 1, 5 do assert(topic:append("k", "v")) end
+    support.succeeded(run "from")
+    assert(topic:delete_records(2) and topic:append("k", "v"))
+    copies("--group", "g")
+    support.succeeded(scripts.sediment(directory, "copy", "from", "counts", "to"))
+    local _, complaint, status = run "to"
+    assert.equal(1, status)
+    assert.matches("the log cannot rebuild its tables", complaint, 1, true)
+    support.succeeded(run("to", "--keep-state"))
+    support.succeeded(run "to")
+    assert.equal("6", (target():kv("counts"):get "n"))
+  end)
+
   it("carries a group's commits over, also where the source has gaps", function()
     local topic = store:topic("t", { cleanup_policy = "compact", segment_bytes = 600, partitions = 2 })
     for i = 1, 90 do topic:append("k" .. (i % 4 == 0 and i or i % 3), "v" .. i, { partition = 0, timestamp = T + i }) end

@@ -4,6 +4,7 @@ local compare = require "sediment.copy.compare"
 local errors = require "sediment.base.errors"
 local numbers = require "sediment.base.numbers"
 local group_status = require "sediment.admin.group_status"
+local job_commit = require "sediment.metadata.job_commit"
 local queue_group = require "sediment.queue.group"
 local queues = require "sediment.admin.queues"
 
@@ -51,7 +52,8 @@ local function translated(commits, had, partitions)
       local at = compare.translate(partition, commit.offset)
       local kept = is_ahead(had[partition.p], at, partition) and had[partition.p].offset or nil
       list[#list + 1] = { partition.p, commit.offset, at, kept }
-      if not kept then what[partition.p] = { offset = at, metadata = commit.metadata } end
+      local metadata = job_commit.copied(commit.metadata)
+      if not kept then what[partition.p] = { offset = at, metadata = metadata } end
     end
   end
   return list, what
