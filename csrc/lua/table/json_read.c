@@ -267,7 +267,8 @@ static const char *read_members(reader *r, const char *p) {
 }
 
 static const char *read_table(reader *r, const char *p) {
-  if (++r->depth > DEPTH_MAX || !lua_checkstack(r->L, 12)) return fail(r, p, "less nesting");
+  if (!lua_checkstack(r->L, 12)) return fail(r, p, "less nesting");
+  r->depth++;
   lua_newtable(r->L);
   p = (*p == '[' ? read_items : read_members)(r, skip_space(p + 1));
   r->depth--;
@@ -275,6 +276,7 @@ static const char *read_table(reader *r, const char *p) {
 }
 
 static const char *read_value(reader *r, const char *p, int position) {
+  if (r->depth > DEPTH_MAX) return fail(r, p, "less nesting");
   if (*p == '"') return read_string(r, p);
   if (is_digit(*p) || *p == '-' || *p == '+') return read_number(r, p, position);
   if (*p == '[' || *p == '{') return read_table(r, p);
