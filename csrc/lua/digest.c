@@ -68,6 +68,20 @@ static uint64_t add_record(lua_State *L, uint64_t h, bool with_times) {
   return add_headers(L, add_field(L, add_field(L, h, "key"), "value"));
 }
 
+static void write_digits(char *text, uint64_t h) {
+  for (int i = DIGITS - 1; i >= 0; i--, h >>= 4) text[i] = "0123456789abcdef"[h & 15];
+}
+
+void sdml_ffi_digest(char *text, const char *key, int key_size, const char *value, int value_size,
+                     int64_t timestamp) {
+  sdm_record r = {.timestamp = timestamp, .headers = (const uint8_t *)""};
+  r.key = key;
+  r.key_size = key_size;
+  r.value = value;
+  r.value_size = value_size;
+  write_digits(text, add_buffered(0, r, true));
+}
+
 /* core.digest(before, {records} or a record buffer, with_times) -> 16 hex digits. `before` is what the records in front of them gave; "" : there are none */
 int sdml_digest(lua_State *L) {
   char text[DIGITS];
@@ -81,7 +95,7 @@ int sdml_digest(lua_State *L) {
     h = add_record(L, h, with_times);
     lua_pop(L, 1);
   }
-  for (int i = DIGITS - 1; i >= 0; i--, h >>= 4) text[i] = "0123456789abcdef"[h & 15];
+  write_digits(text, h);
   lua_pushlstring(L, text, DIGITS);
   return 1;
 }

@@ -14,6 +14,7 @@ static const struct {
     {"dict_get", (any_function *)sdml_ffi_dict_get},
     {"dict_incr", (any_function *)sdml_ffi_dict_incr},
     {"dict_set", (any_function *)sdml_ffi_dict_set},
+    {"digest", (any_function *)sdml_ffi_digest},
     {"map_get", (any_function *)sdml_ffi_map_get},
     {"map_incr", (any_function *)sdml_ffi_map_incr},
     {"map_is_current", (any_function *)sdml_ffi_map_is_current},

@@ -219,6 +219,9 @@ int sdml_push_losses(lua_State *L, sdml_held *held, struct sdm_losses *lost);
 
 /* ---- verify.c ---- */
 int sdml_digest(lua_State *L); /* digest.c: core.digest */
+/* Writes the 16 digits of core.digest for one record without headers, with its timestamp. */
+void sdml_ffi_digest(char *text, const char *key, int key_size, const char *value, int value_size,
+                     int64_t timestamp);
 typedef int sdml_verifier(void *of, const char *topic, sdm_verify_report **out);
 
 /* results of verify(): a report, or a failure */

@@ -1,3 +1,4 @@
+local core = require "sediment.core"
 local position = require "sediment.topic.position"
 
 local function record(offset, value) return { offset = offset, value = value, timestamp = 1 } end
@@ -83,6 +84,16 @@ describe("a position", function()
     local list = after(("a"):rep(1000)).fingerprints
     assert.same({ 5, 0, 999 }, { #list, list[1].offset, list[5].offset })
     for i = 2, 5 do assert.is_true(list[i].offset - list[i - 1].offset < 600) end
+  end)
+
+  it("has the same digests on every Lua", function()
+    for _, each in ipairs {
+      { timestamp = -1 }, { key = "", timestamp = 0 }, { value = "", timestamp = 2 ^ 52 },
+      { key = "a\0b", value = ("v"):rep(5000), timestamp = 1 },
+      { key = "k", value = false, timestamp = 1 }, { timestamp = 1, headers = { { "h" } } },
+    } do
+      assert.equal(core.digest("", { each }, true), position.digest(each))
+    end
   end)
 
   it("accepts a prefix of a digest", function()

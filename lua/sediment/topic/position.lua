@@ -1,6 +1,7 @@
 -- A saved position in a partition, and the check whether the log is still the one that was read.
 -- Tables, jobs, queues, mirrors and copies differ only in how they react to the result.
 -- docs/format.md specifies the text encoding.
+local compiled = require "sediment.topic.compiled"
 local core = require "sediment.core"
 
 local position = {}
@@ -38,10 +39,24 @@ local MOST_FINGERPRINTS = 5 -- The first record, the last one, and three between
 
 local NONE = {}
 
+local function digest_of(record) return core.digest("", { record }, true) end
+
+-- A queue takes a digest with each task, and an ordinary call would end LuaJIT's trace.
+local function compiled_digest()
+  local digest = compiled.bind("digest", "void",
+    "char *, const char *, int, const char *, int, int64_t")
+  local text, string_at = compiled.ffi.new "char[16]", compiled.ffi.string
+  return function(record)
+    if record.headers then return digest_of(record) end
+    local key, value = record.key or nil, record.value or nil
+    digest(text, key, key and #key or -1, value, value and #value or -1, record.timestamp)
+    return (string_at(text, 16))
+  end
+end
+
 --- The digest of a record's key, value, timestamp and headers.
----@param record table
----@return string
-function position.digest(record) return core.digest("", { record }, true) end
+---@type fun(record: table): string
+position.digest = compiled.ffi and compiled_digest() or digest_of
 
 ---@param record table with its `offset`
 ---@return sediment.fingerprint
