@@ -120,17 +120,29 @@ function position.decode_fingerprints(text)
   return list
 end
 
+--- Captures the arguments of `from_captures`, for a text that has more than a position.
+position.PATTERN = "^(%d+)/(%x*)/(%-?%d*)/(%d*):?(%x*)([%x:,]*)"
+
+--- The first fingerprint is captured apart: most positions have one, and the workers of a queue
+--- decode each other's with each task.
+---@return sediment.position
+function position.from_captures(offset, topic_id, floor, first, digest, others)
+  local at = { offset = tonumber(offset), topic_id = topic_id, fingerprints = {} }
+  if topic_id == "" then at.topic_id = nil end
+  if floor ~= "" then at.floor = tonumber(floor) end
+  if others ~= "" then
+    at.fingerprints = position.decode_fingerprints(first .. ":" .. digest .. others)
+  elseif first ~= "" and digest ~= "" then
+    at.fingerprints[1] = { offset = tonumber(first), digest = digest }
+  end
+  return at
+end
+
 ---@param text string
 ---@return sediment.position? at nil if the text is no position
 function position.decode(text)
-  local offset, topic_id, floor, fingerprints = text:match "^(%d+)/(%x*)/(%-?%d*)/([%x:,]*)$"
-  if not offset then return nil end
-  return {
-    offset = tonumber(offset),
-    topic_id = topic_id ~= "" and topic_id or nil,
-    floor = tonumber(floor),
-    fingerprints = position.decode_fingerprints(fingerprints),
-  }
+  local offset, topic_id, floor, first, digest, others = text:match(position.PATTERN .. "$")
+  return offset and position.from_captures(offset, topic_id, floor, first, digest, others)
 end
 
 -- ---- the check ----

@@ -22,6 +22,7 @@ local UNREADABLE = "the queue's state is corrupt, or of a later release"
 local COUNTS = { "others", "delayed", "deadlines", "dead_letters", "expired", "lost", "resets" }
 -- Release 0.4.0 drops these, and they are then 0. See clock.lua and admin/pending_estimate.lua.
 local LATER_COUNTS = { "latest_ms", "before_gap_ms", "gap_until_ms", "max_pending", "max" }
+local CURSOR = position.PATTERN .. " (%-?%d+) ?(%d*)"
 local concat, format, sub = table.concat, string.format, string.sub
 
 local function require_that(condition)
@@ -147,11 +148,12 @@ end
 ---@param text string
 ---@return sediment.queue.cursor
 function layout.decode_cursor(text)
-  local word, cleaned, doubt = text:match "^(%S+) (%-?%d+) ?(%d*)"
-  local cursor = word and position.decode(word) --[[@as sediment.queue.cursor?]]
-  if not cursor then return decode_old_cursor(text) end
+  local offset, id, floor, first, digest, others, cleaned, doubt = text:match(CURSOR)
+  if not offset then return decode_old_cursor(text) end
+  local cursor = position.from_captures(offset, id, floor, first, digest, others)
+  ---@cast cursor sediment.queue.cursor
   cursor.cleaned = tonumber(cleaned) --[[@as integer]]
-  cursor.doubt = tonumber(doubt) --[[@as integer?]]
+  if doubt ~= "" then cursor.doubt = tonumber(doubt) --[[@as integer]] end
   return cursor
 end
 
