@@ -35,16 +35,6 @@ function call.key(method, key)
   return converted --[[@as string]]
 end
 
----@generic K
----@param map table<K, any>
----@return K[]
-function call.sorted_keys(map)
-  local keys = {}
-  for key in pairs(map) do keys[#keys + 1] = key end
-  table.sort(keys)
-  return keys
-end
-
 --- Calls `visit` for each topic, and skips those that are deleted in the meantime.
 ---@param store sediment.store
 ---@param visit fun(name: string, topic: sediment.topic)

@@ -1,6 +1,6 @@
 -- What topic:erase does with the checkpoints of `sediment run`. A checkpoint may hold a state that
 -- no log can rebuild, so it is removed only on evidence that it has seen one of the keys.
-local call = require "sediment.admin.call"
+local check = require "sediment.base.check"
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
 local files = require "sediment.admin.files"
@@ -228,10 +228,10 @@ function checkpoints.erase(job, in_log)
     if hash and #hash == 32 then erase_in(job, name, in_log, groups, outputs) end
   end
   if job.report.records > 0 then mark_unsearched(job, groups, outputs) end
-  for _, group in ipairs(call.sorted_keys(groups)) do
+  for _, group in ipairs(check.sorted_keys(groups)) do
     if groups[group] then table.insert(job.report.kept_checkpoints, group) end
   end
-  job.report.output_topics = next(outputs) and call.sorted_keys(outputs)
+  job.report.output_topics = next(outputs) and check.sorted_keys(outputs)
 end
 
 return checkpoints

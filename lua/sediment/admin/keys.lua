@@ -1,6 +1,5 @@
 -- Looks up one key without loading the others. It reads every partition, because a writer can
 -- choose the partition and adding partitions does not move records.
-local call = require "sediment.admin.call"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
@@ -105,7 +104,7 @@ end
 function keys.latest(topic, key, options)
   local last, list = {}, {}
   keys.history(topic, key, options, function(record) last[record.partition] = record end)
-  for i, p in ipairs(call.sorted_keys(last)) do
+  for i, p in ipairs(check.sorted_keys(last)) do
     list[i] = last[p]
   end
   local floors, partitions = list[2] and keys.purge_floors(topic) or {}, {}

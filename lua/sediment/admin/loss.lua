@@ -1,5 +1,5 @@
 -- What retention would delete now, and which groups have not read it.
-local call = require "sediment.admin.call"
+local check = require "sediment.base.check"
 local errors = require "sediment.base.errors"
 local group_status = require "sediment.admin.group_status"
 
@@ -59,7 +59,7 @@ function loss.total(store, name, cuts, config)
   end
   local groups = group_status.all(store)
   group_status.add_awaited(groups, name, config or {})
-  for _, group in ipairs(call.sorted_keys(groups)) do
+  for _, group in ipairs(check.sorted_keys(groups)) do
     local status, unread = groups[group], 0
     local commits = status.offsets[name] or status.subscribed and status.subscribed[name] and {}
     for _, cut in ipairs(commits and cuts or {}) do

@@ -160,7 +160,7 @@ end
 local function add_jobs(lines, jobs, groups)
   for _, metric in ipairs(next(jobs) and job_metrics or {}) do
     head(lines, metric[1], metric[2], metric[3])
-    for _, group in ipairs(call.sorted_keys(jobs)) do
+    for _, group in ipairs(check.sorted_keys(jobs)) do
       local value = metric[4](jobs[group], groups[group] or { members = 0 })
       if value then lines[#lines + 1] = ("sediment_%s{group=%s} %s"):format(metric[1], quoted(group), number(value)) end
     end
@@ -241,7 +241,7 @@ end
 -- Puts the caller's labels first in every sample.
 local function add_labels(lines, labels)
   local list = {}
-  for i, name in ipairs(call.sorted_keys(labels)) do list[i] = name .. "=" .. quoted(labels[name]) end
+  for i, name in ipairs(check.sorted_keys(labels)) do list[i] = name .. "=" .. quoted(labels[name]) end
   local added = table.concat(list, ",")
   for i, line in ipairs(list[1] and lines or {}) do
     local name, separator, rest = line:match "^([%w_]+)([{ ])(.*)"

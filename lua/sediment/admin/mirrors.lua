@@ -1,5 +1,5 @@
 -- The mirrors that keep their status in a local store, for metrics and reports.
-local call = require "sediment.admin.call"
+local check = require "sediment.base.check"
 
 local mirrors = {}
 
@@ -29,7 +29,7 @@ end
 function mirrors.collect(list, groups, topic, positions)
   local found = {}
   for group, status in pairs(groups) do found[group] = status.mirrors and status.mirrors[topic] end
-  for _, group in ipairs(call.sorted_keys(found)) do
+  for _, group in ipairs(check.sorted_keys(found)) do
     local mirror = found[group]
     mirror.group, mirror.topic = group, topic
     if mirror.role == "source" then measure(mirror, positions) end

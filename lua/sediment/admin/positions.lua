@@ -1,5 +1,4 @@
 -- Where consumer groups are, in time and relative to retention, and moving them.
-local call = require "sediment.admin.call"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
@@ -77,7 +76,7 @@ function positions.of_topic(groups, name, topic, stats, now)
     readers[group] = status.offsets[name] or status.subscribed and status.subscribed[name] and {}
   end
   config = config or next(readers) and must(topic:config())
-  for _, group in ipairs(call.sorted_keys(readers)) do
+  for _, group in ipairs(check.sorted_keys(readers)) do
     for p = 0, #stats.partitions do
       local s, commit = stats.partitions[p], readers[group][p]
       local lag = group_status.lag(commit, s.log_start_offset, s.log_end_offset)
@@ -200,7 +199,7 @@ function positions.seek(store, group, to, options)
     end
     commits[name] = {}
   end
-  for _, name in ipairs(call.sorted_keys(commits)) do
+  for _, name in ipairs(check.sorted_keys(commits)) do
     local topic = must(store:topic(name))
     for p = options.partition or 0, options.partition or must(topic:partitions()) - 1 do
       local commit = status.offsets[name] and status.offsets[name][p]
@@ -218,7 +217,7 @@ function positions.seek(store, group, to, options)
     if offsets.has_permanent(previous) then offsets.make_permanent(store, group) end
     offsets.set_script(store, group, offsets.script_of(previous))
   end
-  local consumer = must(store:consumer { group = group, topics = call.sorted_keys(commits) })
+  local consumer = must(store:consumer { group = group, topics = check.sorted_keys(commits) })
   local done, why, what = consumer:commit(commits, { sync = true })
   consumer:close()
   must(done, why, what)

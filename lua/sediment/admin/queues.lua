@@ -2,7 +2,6 @@
 local Reader = require "sediment.queue.state.reader"
 local Scheduler = require "sediment.scheduler"
 local State = require "sediment.queue.state"
-local call = require "sediment.admin.call"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
@@ -74,7 +73,7 @@ function queues.list(store, topic, group)
     local identity = identity_in(store, name)
     if identity then add(identity.topic, identity.group) end
   end
-  for i, key in ipairs(call.sorted_keys(found)) do list[i] = found[key] end
+  for i, key in ipairs(check.sorted_keys(found)) do list[i] = found[key] end
   return list
 end
 
@@ -131,7 +130,7 @@ function queues.add_topics(store, names)
       end
     end
   end
-  for _, name in ipairs(call.sorted_keys(names)) do add(name) end
+  for _, name in ipairs(check.sorted_keys(names)) do add(name) end
 end
 
 ---@param store any
@@ -187,7 +186,7 @@ function queues.erase(job, other_topics)
   for _, queue in ipairs(queues.list(job.store, job.name)) do
     unless_missing(with_state(job.store, queue, function(state)
       local counts = repairs.remove(state, is_erased, true)
-      for _, p in ipairs(call.sorted_keys(counts)) do
+      for _, p in ipairs(check.sorted_keys(counts)) do
         job.report.lost = job.report.lost or {}
         table.insert(job.report.lost,
           { group = queue.group, topic = job.name, partition = p, records = counts[p] })

@@ -134,6 +134,16 @@ function check.copy_with(options, name, value)
   return copy
 end
 
+---@generic K
+---@param map table<K, any>
+---@return K[]
+function check.sorted_keys(map)
+  local keys = {}
+  for key in pairs(map) do keys[#keys + 1] = key end
+  table.sort(keys)
+  return keys
+end
+
 --- Raises at the caller of the method, `level` above, unless the argument is nothing or a number of milliseconds.
 function check.timeout(method, argument, timeout_ms, level)
   if timeout_ms == nil then return end

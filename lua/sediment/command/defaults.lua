@@ -81,7 +81,7 @@ function defaults.execute(given)
     if changes then change(store, given) end
     local saved, rows = must(store:defaults()), { { "config", "value" } }
     local general = core.general_defaults(store)
-    for _, name in ipairs(call.sorted_keys(saved)) do
+    for _, name in ipairs(check.sorted_keys(saved)) do
       if given.json then
         json.print { config = name, value = saved[name], other_topics = general[name] }
       else

@@ -1,6 +1,6 @@
 -- The output of --json. Members are sorted, an empty table is a list, and a member that is not
 -- UTF-8 becomes NAME_base64, as in `cat --json`.
-local call = require "sediment.admin.call"
+local check = require "sediment.base.check"
 local text = require "sediment.command.text"
 local unicode = require "sediment.base.unicode"
 
@@ -28,7 +28,7 @@ local function encode(value)
     end
     return "[" .. table.concat(parts, ",") .. "]"
   end
-  for i, name in ipairs(call.sorted_keys(value)) do
+  for i, name in ipairs(check.sorted_keys(value)) do
     local item = value[name]
     parts[i] = type(item) == "string" and text.json_member(name, item)
       or '"' .. name .. '":' .. encode(item)

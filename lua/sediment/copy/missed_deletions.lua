@@ -1,5 +1,5 @@
 -- Finds the keys whose tombstones compaction removed from the source before they were copied.
-local call = require "sediment.admin.call"
+local check = require "sediment.base.check"
 local compare_keys = require "sediment.copy.compare.keys"
 local errors = require "sediment.base.errors"
 local position = require "sediment.topic.position"
@@ -42,7 +42,7 @@ function missed_deletions.find(partition)
   local timestamp =
     compare_keys.tombstone_time(partition.config, partition.source:count(), os.time() * 1000)
   local only_target, tombstones = ranges.compare_keys(partition).only_target, {}
-  for _, key in ipairs(call.sorted_keys(only_target)) do
+  for _, key in ipairs(check.sorted_keys(only_target)) do
     local written_ms = only_target[key]
     if written_ms >= horizon_ms or written_ms < 0 then
       table.insert(tombstones, { key = key, timestamp = timestamp })

@@ -1,5 +1,7 @@
 -- The metadata with which an exactly-once job commits its offsets, and the record that a job with
 -- tables keeps in __sediment_jobs. Both are lists of words, which docs/format.md specifies.
+local check = require "sediment.base.check"
+
 local job_commit = {}
 
 --- What `groups --seek` leaves instead: the offset no longer says how far the output goes.
@@ -140,19 +142,10 @@ end
 
 -- ---- lists of topics: NAME,NAME or NAME:VALUE,NAME:VALUE ----
 
----@param map table<string, any>
----@return string[] names
-function job_commit.sorted(map)
-  local names = {}
-  for name in pairs(map) do names[#names + 1] = name end
-  table.sort(names)
-  return names
-end
-
 ---@param set table<string, true>
 ---@return string?
 function job_commit.format_set(set)
-  return next(set) and table.concat(job_commit.sorted(set), ",")
+  return next(set) and table.concat(check.sorted_keys(set), ",")
 end
 
 ---@param text? string
@@ -166,7 +159,7 @@ end
 ---@param map table<string, string|integer>
 ---@return string?
 function job_commit.format_map(map)
-  local items = job_commit.sorted(map)
+  local items = check.sorted_keys(map)
   for i, name in ipairs(items) do items[i] = name .. ":" .. map[name] end
   return items[1] and table.concat(items, ",")
 end

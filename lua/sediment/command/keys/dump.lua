@@ -1,6 +1,5 @@
 -- sediment dump
 local arguments = require "sediment.command.arguments"
-local call = require "sediment.admin.call"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
 local dict_topic = require "sediment.table.kv.dict_topic"
@@ -58,7 +57,7 @@ local function load(store, given)
   local found = not given.key_format
     and (topic and lookup.range(topic, given.prefix) or survivors.read(store, given))
   if found then
-    return call.sorted_keys(found), function(key)
+    return check.sorted_keys(found), function(key)
       local v = found[key]
       if v.deadline and v.deadline <= (given.at and given.at.time or core.wall_ms()) then return end
       return v.value --[[@as string]], v.offset, v.timestamp, v.partition, v.deadline

@@ -1,6 +1,6 @@
 -- sediment erase
 local arguments = require "sediment.command.arguments"
-local call = require "sediment.admin.call"
+local check = require "sediment.base.check"
 local errors = require "sediment.base.errors"
 local formats = require "sediment.command.formats"
 local impact = require "sediment.command.impact"
@@ -94,12 +94,12 @@ local function erase_named(store, topic, given, key_format, advance)
   -- Without a match, the report comes from keys that the format cannot have, which erases nothing.
   for _, name in ipairs(not next(names) and given.keys or {}) do names["\255" .. name] = name end
   local options = { key_format = "string", on_progress = advance } -- The keys are bytes by now.
-  local report = errors.must(topic:erase(call.sorted_keys(names), options))
+  local report = errors.must(topic:erase(check.sorted_keys(names), options))
   for _, key in ipairs(report.absent) do names[key] = nil end
   for _, name in pairs(names) do is_present[name] = true end
   local absent = {}
   for _, name in ipairs(given.keys) do absent[name] = not is_present[name] or nil end
-  report.absent = call.sorted_keys(absent)
+  report.absent = check.sorted_keys(absent)
   return report
 end
 

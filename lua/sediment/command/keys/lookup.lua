@@ -4,7 +4,6 @@
 --
 -- Writers may change the file while it is read. So its positions are noted first, and the log is
 -- replayed from there to one cut. That overrides whatever has changed, and gives one moment.
-local call = require "sediment.admin.call"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
@@ -170,7 +169,7 @@ function lookup.latest(topic, key, partition)
     local has_forgotten, home = self.map:may_have_forgotten(key, self.count, EARLIEST_MS)
     require_that(not has_forgotten or by_partition[home] or home and (partition or home) ~= home)
     if list[1] then
-      return record_of(self, key, versions.winner(list)), call.sorted_keys(by_partition)
+      return record_of(self, key, versions.winner(list)), check.sorted_keys(by_partition)
     end
     for p = partition or 0, partition or self.count - 1 do
       require_that(self.places[p].floor < self.places[p].start)

@@ -1,5 +1,6 @@
 -- Decides whether a job with tables resumes from its group's commits, starts again, or must stop.
 -- Its tables are cleared unasked only if the log can rebuild them.
+local check = require "sediment.base.check"
 local errors = require "sediment.base.errors"
 local history = require "sediment.job.output.history"
 local job_commit = require "sediment.metadata.job_commit"
@@ -87,7 +88,7 @@ end
 
 local function used_output(job)
   local store = job.run.options.store
-  for _, name in ipairs(job_commit.sorted(job.record.outputs)) do
+  for _, name in ipairs(check.sorted_keys(job.record.outputs)) do
     local topic = errors.unless("unknown_topic", store.topic, store, name)
     if topic and output_warnings.may_have_records(topic, job.run.is_cluster) then return name end
   end
