@@ -7,6 +7,16 @@ local errors = {}
 
 local of_program = setmetatable({}, { __mode = "k" }) -- what its callbacks have raised
 
+local Error = getmetatable(core.error("", ""))
+
+--- Returns an error object that will become a result. Unlike core.error, it is not logged in nginx.
+---@param code any
+---@param message any
+---@return table
+function errors.new(code, message)
+  return setmetatable({ code = code, message = message }, Error)
+end
+
 --- Raises a failure. With further arguments, the message is their format.
 ---@param code any
 ---@param message any

@@ -16,8 +16,7 @@ local is_own = setmetatable({}, { __mode = "k" })
 ---@param code any
 ---@param message any
 function failures.fail(code, message)
-  local _, failure = pcall(errors.fail, code, message)
-  ---@cast failure table
+  local failure = errors.new(code, message)
   is_own[failure] = true
   error(failure, 0)
 end
