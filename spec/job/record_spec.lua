@@ -213,4 +213,26 @@ describe("a job with tables", function()
     assert.matches("sediment.job.commit.table_job", loaded)
     assert.no_matches("sediment.job.checkpoint", loaded)
   end)
+
+  for _, checkpoint in ipairs { false, true } do
+    it("commits nothing in a recreated input, with checkpoint " .. tostring(checkpoint), function()
+      assert(assert(store:topic("single", {})):append("k", "v"))
+      local script = counter { topics = { "single" }, on_reset = clear, checkpoint = checkpoint }
+      local job = assert(store:job(script))
+      assert(job:wait() and store:delete_topic "single" and store:topic("single", {}))
+      assert.equal("unknown_topic", select(3, job:close()))
+      fails("policy", "recreated", script)
+      assert.same({ k = "1" }, contents "counts")
+    end)
+  end
+
+  it("stops with the code that its on_corrupt raises", function()
+    append(0)
+    assert(input:roll())
+    support.damaged()
+    local segment = fixture.path .. "/t-0/" .. disk.log(0)
+    disk.write(segment, disk.read(segment):sub(1, -3) .. "??")
+    local function on_corrupt() error { code = "mine", message = "no skipping" } end
+    fails("mine", "no skipping", counter { on_corrupt = on_corrupt })
+  end)
 end)

@@ -153,6 +153,11 @@ local function warn_of_added_partitions(run)
   end
 end
 
+local function fail_in_on_corrupt(raised)
+  if type(raised) == "table" and raised.code then errors.fail(raised.code, raised.message) end
+  errors.fail("script", tostring(raised))
+end
+
 local function read(run, wake_at)
   local every, max = run.script.commit_every, math.max(READ, run.stride)
   if every then max = math.min(max, every - run.since % every) end
@@ -163,7 +168,7 @@ local function read(run, wake_at)
   run.batch:renew()
   local ok, spans, message, code = pcall(errors.catch, committer.read, run, max, timeout_ms)
   run.has_lost_records = not ok or not spans and #run.source.buffer > 0
-  if not ok then errors.fail("script", tostring(spans)) end -- `on_corrupt` has raised it.
+  if not ok then fail_in_on_corrupt(spans) end
   run.in_hand, run.span = errors.must(spans, message, code), 1
   if run.windows then window_order.check(run.source, run.in_hand) end
   run.skipped:check_read(run.in_hand)

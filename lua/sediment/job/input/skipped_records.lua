@@ -1,7 +1,6 @@
 -- Warns when a run skips records because retention or delete_records removed them before they were
 -- read. A consumer resets its position silently, so the offsets that it delivers are compared.
 local core = require "sediment.core"
-local errors = require "sediment.base.errors"
 
 local DELETED = "warning: %s-%d: offsets %.0f to %.0f were deleted before they were read; " ..
   "the run skips these expired records"
@@ -81,13 +80,10 @@ function SkippedRecords:check_read(spans)
   end
 end
 
---- A position also moves when no record is left after the removed ones. If the source fails, the
---- commit reports that.
+--- A position also moves when no record is left after the removed ones. A failure must end the
+--- commit, because a consumer reports a recreated topic only once.
 function SkippedRecords:check_positions()
-  local source = self.run.source
-  local moved = errors.catch(source.moved, source)
-  if not moved then return end
-  for topic, offsets in pairs(moved) do
+  for topic, offsets in pairs(self.run.source:moved()) do
     local expected = self.expected[topic] or {}
     for p, offset in pairs(offsets) do
       if offset ~= expected[p] then observe(self, topic, p, offset, offset) end
