@@ -57,6 +57,15 @@ local function describe_fixture(archive, has_marks)
     assert.equal("b", deletions "relayed")
   end)
 
+  it("knows such an expiry if one take passes both it and its expired value", function()
+    local topic = assert(store:topic("relayed", { key_expiry = true }))
+    require("sediment.topic.unmarked_expiries").expect(topic, 0)
+    local headers = { { "sediment.expires", ("%d"):format(WRITTEN - 1000) } }
+    assert(topic:append("a", "a", { timestamp = WRITTEN - 2000, headers = headers }))
+    assert(topic:append("a", nil, { timestamp = WRITTEN - 1000 }) and topic:append("b", nil))
+    assert.equal("b", deletions "relayed")
+  end)
+
   it("offers later deletions that look like expiries, also after a restart", function()
     local plain, compacted = assert(store:topic "plain"), assert(store:topic "compacted")
     assert(plain:append("e", "e", { ttl = 1000 }))

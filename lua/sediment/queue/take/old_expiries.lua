@@ -52,8 +52,9 @@ end
 
 local function has_saved_deadline(edit, tombstone)
   local timestamp, digest = tombstone.timestamp, layout.key_digest(tombstone.key)
-  if timestamp >= 0 and edit.table:get(layout.deadline_key(timestamp, digest)) then return true end
-  local old = layout.decode_old_deadline(edit.table:get(layout.old_deadline_key(tombstone)))
+  local tx, tbl = edit.tx, edit.table -- The same take may have saved it.
+  if timestamp >= 0 and tx:get(tbl, layout.deadline_key(timestamp, digest)) then return true end
+  local old = layout.decode_old_deadline(tx:get(tbl, layout.old_deadline_key(tombstone)))
   return old ~= nil and unmarked.is_dated_for(edit.state.config, timestamp, old)
 end
 
