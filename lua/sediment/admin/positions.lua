@@ -4,6 +4,7 @@ local core = require "sediment.core"
 local errors = require "sediment.base.errors"
 local group_status = require "sediment.admin.group_status"
 local job_commit = require "sediment.metadata.job_commit"
+local job_topic = require "sediment.metadata.job_topic"
 local membership = require "sediment.local.group"
 local offsets = require "sediment.local.offsets"
 local queues = require "sediment.admin.queues"
@@ -100,7 +101,6 @@ end
 ---@param topic sediment.topic
 ---@param move table
 ---@param to "earliest"|"latest"|integer|{ time: integer }
----@return integer start of the log
 local function resolve(topic, move, to)
   local p = move.partition
   local start, stop = must(topic:earliest(p)), must(topic:latest(p))
@@ -122,7 +122,6 @@ local function resolve(topic, move, to)
     local found, _, floor = core.bounds(topic, p)
     move.purge_floor = found and floor >= move.offset and floor or nil
   end
-  return start
 end
 
 local function is_rewind(commit, to, offset)
@@ -132,12 +131,20 @@ local function is_rewind(commit, to, offset)
 end
 
 -- A job that was rewound to the log start clears its tables, so it must know why it is there.
-local function metadata_after(commit, to, offset, start)
+local function metadata_after(commit, to, offset)
   if not (job_commit.parse(commit.metadata) or job_commit.is_moved(commit.metadata)) then
     return nil
   end
-  if offset == start and not is_rewind(commit, to, offset) then return job_commit.MOVED_FORWARD end
+  if not is_rewind(commit, to, offset) then return job_commit.MOVED_FORWARD end
   return job_commit.MOVED
+end
+
+-- The same for a partition without a commit, where only a job's record shows that it is a job.
+local function first_metadata(store, group, to)
+  if to ~= "latest" then return nil end
+  local topic = store:topic(job_topic.NAME)
+  local records = topic and errors.unless("unauthorized", job_topic.read, topic, job_topic.RECORD)
+  return records and records[group] and job_commit.MOVED_FORWARD
 end
 
 --- Repeats the commits that are below the purge floor, marked so that they cause no `resync`.
@@ -192,7 +199,7 @@ function positions.seek(store, group, to, options)
   if status.members > 0 and not options.dry_run then
     errors.fail("busy", HAS_MEMBERS, group)
   end
-  local moves, commits = {}, {}
+  local moves, commits, of_new_commits = {}, {}, first_metadata(store, group, to)
   for _, name in ipairs(options.topics) do
     if status.mirrors and status.mirrors[name] then
       errors.fail("unsupported", "group '%s' belongs to a mirror and cannot be moved", group)
@@ -204,8 +211,9 @@ function positions.seek(store, group, to, options)
     for p = options.partition or 0, options.partition or must(topic:partitions()) - 1 do
       local commit = status.offsets[name] and status.offsets[name][p]
       local move = { topic = name, partition = p, previous = commit and commit.offset }
-      local start = resolve(topic, move, to)
-      local metadata = commit and metadata_after(commit, to, move.offset, start)
+      resolve(topic, move, to)
+      local metadata = of_new_commits
+      if commit then metadata = metadata_after(commit, to, move.offset) end
       moves[#moves + 1], commits[name][p] = move, { offset = move.offset, metadata = metadata }
     end
   end
