@@ -83,6 +83,29 @@ describe("a job on a cluster", function()
     assert.matches("deleted or recreated", (select(2, start(script):wait(PATIENCE_MS))))
   end)
 
+  it("leaves the commit of an idle partition alone while its table grows", function()
+    input, store, name = real.topic_of { partitions = 2 }
+    local counts
+    local job = start {
+      exactly_once = true, checkpoint = false,
+      init = function(_, own) counts = assert(own:kv(name .. "-counts")) end,
+      on_record = function(r) assert(counts:incr(r.key, 1, { init = 0 })) end,
+    }
+    -- The first commits and the regular renewals have all partitions.
+    assert(real.await(120, function()
+      assert(input:append("k", "v", { partition = 0 }) and job:wait(PATIENCE_MS))
+      local commits = assert(store:group(name)).offsets[name]
+      return commits[0].metadata:match "serial=%d+" ~= commits[1].metadata:match "serial=%d+"
+    end))
+  end)
+
+  it("does not take a cluster's topic for the table that it had in a local store", function()
+    local topic_marks = require "sediment.job.commit.topic_marks"
+    local function none() return 0 end
+    local mark = topic_marks.update(support.topic {}, nil, none, false)
+    assert.is_false((select(2, topic_marks.update(input, mark, none, false))))
+  end)
+
   -- The transaction stays open for a minute, so no spec that uses that topic may follow.
   it("finds its record behind another producer's open transaction", function()
     local counts

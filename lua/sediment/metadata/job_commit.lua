@@ -7,7 +7,7 @@ local job_commit = {}
 --- What `groups --seek` leaves instead: the offset no longer says how far the output goes.
 job_commit.MOVED = "moved job"
 
---- The same for an offset that is the log start only because the records before it are deleted.
+--- The same if the seek did not go back. Retention may still make its offset the log start.
 job_commit.MOVED_FORWARD = "moved job forward"
 
 --- A checkpoint's commits have the first two groups. A job with tables has the first and the third
@@ -41,6 +41,7 @@ job_commit.MOVED_FORWARD = "moved job forward"
 ---
 ---@field serial? integer numbers the commits; a record has that of the commit that wrote it
 ---@field record? integer the serial of the job's record
+---@field copied? boolean it comes from another store, so no record here describes it
 ---@field time? integer the job has read all that was appended before this Unix time
 ---@field at? string the partition's position (topic/position.lua)
 ---
@@ -50,7 +51,7 @@ job_commit.MOVED_FORWARD = "moved job forward"
 
 local FLAGS = {
   "ticked", "done", "feedback", "tracked", "erased", "pruned", "altered", "flushed", "resetting",
-  "incomplete", "wrote", "silent",
+  "incomplete", "wrote", "silent", "copied",
 }
 local NUMBERS = { "first", "start", "floor", "serial", "record", "epoch", "time", "partitions" }
 local TEXTS = { "script", "state", "inputs", "outputs", "own", "schema", "at", "id", "witness" }
@@ -136,13 +137,13 @@ function job_commit.copied(metadata)
   local commit = job_commit.parse(metadata)
   if not (commit and commit.serial) then return metadata end
   for _, name in ipairs { "at", "start", "floor", "id", "witness" } do commit[name] = nil end
-  commit.incomplete = true
+  commit.record, commit.incomplete, commit.copied = nil, true, true
   return job_commit.format(commit)
 end
 
 -- ---- lists of topics: NAME,NAME or NAME:VALUE,NAME:VALUE ----
 
----@param set table<string, true>
+---@param set table<string, any>
 ---@return string?
 function job_commit.format_set(set)
   return next(set) and table.concat(check.sorted_keys(set), ",")

@@ -35,6 +35,7 @@ local TOO_MANY = "warning: without access to topic %s, a commit has no room to i
 ---@field outputs table<string, true> with `inputs`, even if the group has no commits
 ---@field serial? integer of the record
 ---@field saved? string the facts that need not be saved again
+---@field common? string those that the commits of all partitions have
 ---@field old_key? string of a record of release 0.4.0, which the next one replaces
 ---@field has_warned? boolean
 local JobRecord = {}
@@ -98,7 +99,7 @@ end
 
 -- Whether the record is the last word on the job, rather than its newest commit.
 local function is_current(record, newest)
-  if not record then return false end
+  if not record or newest.copied then return false end
   if not newest.token then return true end -- A seek has replaced all commits.
   if not newest.serial then return false end -- A job with a checkpoint has taken over.
   return record.serial >= (newest.record or newest.serial)
@@ -113,7 +114,7 @@ function JobRecord:load(commits)
   local topics = record or old_encodings.registration(found.registration, commits)
   self.inputs, self.outputs = job_commit.map_of(topics.inputs), job_commit.set_of(topics.outputs)
   self.newest, self.last_serial = newest, math.max(newest.serial or 0, topics.serial or 0)
-  self.facts, self.serial, self.saved = newest, nil, nil
+  self.facts, self.serial, self.saved, self.common = newest, nil, nil, nil
   if next(commits) and is_current(record, newest) then
     self.facts, self.serial = record, record.serial
     self.saved = job_commit.format_record(check.copy_with(record, "serial"))
@@ -133,8 +134,16 @@ function JobRecord:write(tx, update)
   if self.old_key then errors.must(tx:append(self.topic, self.old_key, nil, { partition = 0 })) end
 end
 
-local function commit_without_record(self, facts, has_changed, transact)
-  transact { words = check.copy_with(facts, "inputs"), needs_all_partitions = has_changed }
+-- The facts that the commits of idle partitions must not contradict. Without topic ids, a mark
+-- changes with each write to its table, but an older one still identifies that table.
+local function common_facts(self, facts, text)
+  if not (self.run.is_cluster and facts.own) then return text end
+  local tables = job_commit.format_set(job_commit.map_of(facts.own))
+  return job_commit.format_record(check.copy_with(facts, "own", tables))
+end
+
+local function commit_without_record(self, facts, needs_all, transact)
+  transact { words = check.copy_with(facts, "inputs"), needs_all_partitions = needs_all }
   if job_commit.has_room(facts) or self.has_warned then return end
   self.has_warned = true
   self.run.notify(TOO_MANY:format(job_topic.NAME))
@@ -149,12 +158,12 @@ local function words_of(facts, serial)
   }
 end
 
-local function commit_with_record(self, facts, serial, transact)
+local function commit_with_record(self, facts, serial, needs_all, transact)
   if not self.run.is_cluster then -- The topic may have been deleted since.
     self.topic = internal_topics.open_job_topic(self.run.options.store)
   end
   local value = job_commit.format_record(check.copy_with(facts, "serial", serial))
-  transact { words = words_of(facts, serial), value = value, needs_all_partitions = true }
+  transact { words = words_of(facts, serial), value = value, needs_all_partitions = needs_all }
   self.serial, self.old_key = serial, nil
 end
 
@@ -165,20 +174,24 @@ end
 function JobRecord:commit(facts, serial, transact)
   local text = job_commit.format_record(facts)
   local has_changed = text ~= self.saved
-  if has_changed then self.saved = nil end -- The outcome of a failed commit may be unknown.
+  local common = common_facts(self, facts, text)
+  local needs_all = has_changed and common ~= self.common
+  -- The outcome of a failed commit may be unknown.
+  if has_changed then self.saved, self.common = nil, nil end
   if self.is_denied then
-    commit_without_record(self, facts, has_changed, transact)
+    commit_without_record(self, facts, needs_all, transact)
   elseif not has_changed then
     transact { words = words_of(facts, self.serial) }
   else
-    local _, message, code = errors.catch(commit_with_record, self, facts, serial, transact)
+    local _, message, code =
+      errors.catch(commit_with_record, self, facts, serial, needs_all, transact)
     if message and not IS_DENIAL[code] then errors.fail(code, message) end
     if message then
       commit_without_record(self, facts, true, transact) -- It raises if another topic is denied.
       note_denial(self, message)
     end
   end
-  self.saved = text
+  self.saved, self.common = text, common
 end
 
 return JobRecord

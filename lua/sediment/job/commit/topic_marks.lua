@@ -65,6 +65,8 @@ local function measure(topic, id, old, added)
   at.fingerprints = { last_record_before(log, at.offset) }
   local mark = { length = length + added, partition = longest, at = at }
   if not old or length < old.length or not log_ends[old.partition] then return mark, false end
+  local has_only_id = old.length == 0 and old.at.topic_id ~= nil -- as in a local store
+  if has_only_id and not id then return mark, false end
   if old.partition ~= longest then log = partitions.log_of(topic, old.partition) end
   log.topic_id = id
   return mark, has_position(log, old.at)
