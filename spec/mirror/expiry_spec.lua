@@ -100,6 +100,28 @@ describe("a site", function()
     assert.is_false(unmarked.are_possible(hub.topic, 0, 0))
   end)
 
+  it("marks the tombstone that makes up for a missed expiry", function()
+    local one, hub, copy = sites.new(COMPACT), sites.new(), sites.new()
+    local function send()
+      mirror(one, hub, "one")
+      assert.equal(0, select(2, sites.copy(one, copy)))
+    end
+    assert(one.topic:append("k", "one", { ttl = "1m" }) and one.topic:append("kept", "v"))
+    send()
+    pass(2, one)
+    for _, group in ipairs(one.store:groups()) do assert(one.store:delete_group(group)) end
+    assert(one.topic:alter { delete_retention_ms = 0 } and one.topic:append("later", "v"))
+    support.purge(one.topic)
+    send()
+    for _, site in ipairs { hub, copy } do
+      local last
+      for _, record in ipairs(support.contents(site.topic, 0)) do
+        if record.key == "k" then last = record end
+      end
+      assert.equal("sediment.expired", assert(last.headers)[1][1])
+    end
+  end)
+
   it("deletes another's value with a tombstone that is dated at a deadline", function()
     local one, two, hub = sites.new(COMPACT), sites.new(COMPACT), sites.new()
     assert(one.topic:append("k", "one", { ttl = "1m" }) and two.topic:append("k", "two"))

@@ -2,6 +2,7 @@
 local check = require "sediment.base.check"
 local compare_keys = require "sediment.copy.compare.keys"
 local errors = require "sediment.base.errors"
+local expired = require "sediment.metadata.expired"
 local position = require "sediment.topic.position"
 local ranges = require "sediment.copy.compare.ranges"
 
@@ -32,7 +33,7 @@ end
 
 --- Returns the tombstones to append to the target, sorted by key.
 ---@param partition table
----@return { key: string, timestamp: integer }[]
+---@return { key: string, timestamp: integer, headers?: table[] }[]
 function missed_deletions.find(partition)
   if not are_possible(partition) then return {} end
   local range = ranges.read(partition, "source")
@@ -41,11 +42,12 @@ function missed_deletions.find(partition)
   local horizon_ms = range.is_trimmed and retention_horizon(partition.source) or -math.huge
   local timestamp =
     compare_keys.tombstone_time(partition.config, partition.source:count(), os.time() * 1000)
-  local only_target, tombstones = ranges.compare_keys(partition).only_target, {}
-  for _, key in ipairs(check.sorted_keys(only_target)) do
-    local written_ms = only_target[key]
+  local found, tombstones = ranges.compare_keys(partition), {}
+  for _, key in ipairs(check.sorted_keys(found.only_target)) do
+    local written_ms = found.only_target[key]
     if written_ms >= horizon_ms or written_ms < 0 then
-      table.insert(tombstones, { key = key, timestamp = timestamp })
+      local headers = found.has_expired[key] and expired.HEADERS
+      table.insert(tombstones, { key = key, timestamp = timestamp, headers = headers })
     end
   end
   return tombstones

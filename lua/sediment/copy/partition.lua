@@ -373,7 +373,7 @@ local function delete_missed(self)
   for first = 1, #missed, CHUNK_RECORDS do
     buffer:clear()
     for i = first, math.min(#missed, first + CHUNK_RECORDS - 1) do
-      buffer:add(s.from, missed[i].key, nil, missed[i].timestamp)
+      buffer:add(s.from, missed[i].key, nil, missed[i].timestamp, missed[i].headers)
     end
     s.deleting = #buffer
     write_journal(self)

@@ -33,15 +33,20 @@ local MAX_ROUNDS = 8
 ---@field others table<string, integer> the offsets of values of which the source has no record
 ---@field overridden table<string, integer> records that are later than the target's, and differ
 ---@field only_source table<string, integer> values of which the target has no record
+---@field has_expired table<string, boolean> whether a value of `only_target` is past its deadline
 ---@field keyless? boolean the source has records that this comparison does not cover
 
 local function is_value(summary) return type(summary) == "string" end
 
+local function has_expired(self, headers)
+  local deadline = headers and core.deadline(headers)
+  return deadline and deadline <= self.now
+end
+
 local function summarize(self, key, value, timestamp, headers)
   if not value then return DELETED end
   -- Either side may already have deleted a value whose deadline has passed.
-  local deadline = headers and core.deadline(headers)
-  if deadline and deadline <= self.now then return UNDECIDED end
+  if has_expired(self, headers) then return UNDECIDED end
   local record = { key = key, value = value, timestamp = timestamp, headers = headers }
   return self.digest(record) or UNDECIDED
 end
@@ -100,7 +105,7 @@ function compare_keys.find(self)
   local latest, times = source.latest, source.times
   local found = {
     only_target = {}, tombstones = {}, deleted = {}, hidden = {}, changed = {}, only_source = {},
-    others = {}, overridden = {}, keyless = source.has_keyless,
+    others = {}, overridden = {}, has_expired = {}, keyless = source.has_keyless,
   }
   local fields = {} -- By each key of the target, the field that has it, or false.
   self.scan(function(offset, key, value, timestamp, headers)
@@ -115,6 +120,7 @@ function compare_keys.find(self)
       field, number = classify_own(self, latest[key], key, value, timestamp, headers), timestamp
     end
     if field then found[field][key] = number end
+    found.has_expired[key] = field == "only_target" and has_expired(self, headers) or nil
     fields[key] = field or false
   end)
   for key, wanted in pairs(latest) do

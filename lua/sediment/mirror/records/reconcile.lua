@@ -3,6 +3,7 @@
 local Progress = require "sediment.mirror.progress"
 local compare_keys = require "sediment.copy.compare.keys"
 local core = require "sediment.core"
+local expired = require "sediment.metadata.expired"
 local origins = require "sediment.mirror.sharing.origins"
 local resume = require "sediment.mirror.progress.resume"
 local source_header = require "sediment.metadata.source_header"
@@ -144,8 +145,10 @@ local function delete_stale_keys(session, p, found)
     session.warn("followed", FOLLOWED:format(target.name))
   end
   local stale, timestamp = stale_keys(session, found), tombstone_time(target)
-  local headers = target.source_id and { { source_header.NAME, target.source_id } }
+  local source = target.source_id and { source_header.NAME, target.source_id } or nil
+  local of_deletion, of_expiry = source and { source }, { expired.HEADERS[1], source }
   reconcile.delete_keys(session, stale, function(key)
+    local headers = found.has_expired[key] and of_expiry or of_deletion
     session.chunk:add(target.name, p, { key = key, timestamp = timestamp, headers = headers })
   end)
   return #stale
