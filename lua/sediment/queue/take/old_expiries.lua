@@ -80,8 +80,10 @@ function old_expiries.forget(edit, cursors)
     if is_old ~= false then return end
     if is_possible(state, at) then may_receive = true end
   end
-  state.unmarked_index = nil
-  if not may_receive then delete_before(edit, edit.now, MOST_KEYS) end
+  if not may_receive then
+    state.unmarked_index = nil
+    delete_before(edit, edit.now, MOST_KEYS)
+  end
   convert_old_deadlines(edit)
 end
 
@@ -91,7 +93,7 @@ end
 -- tier would download it.
 local function needs_index(state, tombstone)
   if not state.has_expiry or state.config["remote.storage.enable"] then return false end
-  return unmarked.is_before_upgrade(state.topic, tombstone.partition, tombstone.offset)
+  return is_possible(state, tombstone)
 end
 
 --- Whether `read_more` must come before `includes` can decide about an unmarked tombstone.
@@ -137,6 +139,8 @@ function old_expiries.includes(edit, tombstone, doubt)
   if index and index:is_expiry(tombstone) then return true end
 
   if tombstone.headers or tombstone.offset >= (doubt or 0) then return false end
+  local has_other_deadline = edit.tx:get(edit.table, layout.old_deadline_key(tombstone))
+  if has_other_deadline then return false end
   edit:count("expired", 1)
   edit:warn(DOUBTFUL, tombstone.topic, tombstone.partition, tombstone.offset)
   return true
