@@ -125,6 +125,16 @@ describe("a job with tables", function()
       assert.equal(2, keys_after "latest")
     end)
 
+    it("keeps them after a seek to a time with an added partition", function()
+      assert(input:alter { partitions = 5 })
+      assert.equal(2, keys_after { time = 0 })
+    end)
+
+    it("keeps them after a seek of only one partition to its start", function()
+      positions.seek(store, "g", "earliest", { topics = { "t" }, partition = 1 })
+      assert.equal(2, keys_after())
+    end)
+
     it("starts again after a seek to the earliest offsets", function()
       assert.equal(1, keys_after("latest", "earliest", { time = 0 }))
     end)

@@ -101,6 +101,7 @@ end
 ---@param topic sediment.topic
 ---@param move table
 ---@param to "earliest"|"latest"|integer|{ time: integer }
+---@return integer start of the log
 local function resolve(topic, move, to)
   local p = move.partition
   local start, stop = must(topic:earliest(p)), must(topic:latest(p))
@@ -122,6 +123,7 @@ local function resolve(topic, move, to)
     local found, _, floor = core.bounds(topic, p)
     move.purge_floor = found and floor >= move.offset and floor or nil
   end
+  return start
 end
 
 local function is_rewind(commit, to, offset)
@@ -131,20 +133,22 @@ local function is_rewind(commit, to, offset)
 end
 
 -- A job that was rewound to the log start clears its tables, so it must know why it is there.
-local function metadata_after(commit, to, offset)
+local function metadata_after(commit, to, offset, start)
   if not (job_commit.parse(commit.metadata) or job_commit.is_moved(commit.metadata)) then
     return nil
   end
-  if not is_rewind(commit, to, offset) then return job_commit.MOVED_FORWARD end
-  return job_commit.MOVED
+  if offset == start and is_rewind(commit, to, offset) then return job_commit.MOVED end
+  return job_commit.MOVED_ELSEWHERE
 end
 
 -- The same for a partition without a commit, where only a job's record shows that it is a job.
 local function first_metadata(store, group, to)
-  if to ~= "latest" then return nil end
+  if to == "earliest" or to == 0 then return nil end
   local topic = store:topic(job_topic.NAME)
-  local records = topic and errors.unless("unauthorized", job_topic.read, topic, job_topic.RECORD)
-  return records and records[group] and job_commit.MOVED_FORWARD
+  local records = topic and errors.unless("unauthorized", job_topic.read, topic)
+  if not records then return nil end
+  local is_job = records[job_topic.RECORD .. group] or records[job_topic.REGISTRATION .. group]
+  return is_job and job_commit.MOVED_ELSEWHERE
 end
 
 --- Repeats the commits that are below the purge floor, marked so that they cause no `resync`.
@@ -211,9 +215,9 @@ function positions.seek(store, group, to, options)
     for p = options.partition or 0, options.partition or must(topic:partitions()) - 1 do
       local commit = status.offsets[name] and status.offsets[name][p]
       local move = { topic = name, partition = p, previous = commit and commit.offset }
-      resolve(topic, move, to)
+      local start = resolve(topic, move, to)
       local metadata = of_new_commits
-      if commit then metadata = metadata_after(commit, to, move.offset) end
+      if commit then metadata = metadata_after(commit, to, move.offset, start) end
       moves[#moves + 1], commits[name][p] = move, { offset = move.offset, metadata = metadata }
     end
   end

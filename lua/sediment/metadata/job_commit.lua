@@ -7,8 +7,8 @@ local job_commit = {}
 --- What `groups --seek` leaves instead: the offset no longer says how far the output goes.
 job_commit.MOVED = "moved job"
 
---- The same if the seek did not go back. Retention may still make its offset the log start.
-job_commit.MOVED_FORWARD = "moved job forward"
+--- The same unless the seek went back to the log start, which retention can make of any offset.
+job_commit.MOVED_ELSEWHERE = "moved job elsewhere"
 
 --- A checkpoint's commits have the first two groups. A job with tables has the first and the third
 --- in its record, and the fourth in its commits.
@@ -126,7 +126,7 @@ function job_commit.format_record(record) return format_words("tables 1", record
 ---@param metadata? string
 ---@return boolean
 function job_commit.is_moved(metadata)
-  return metadata == job_commit.MOVED or metadata == job_commit.MOVED_FORWARD
+  return metadata == job_commit.MOVED or metadata == job_commit.MOVED_ELSEWHERE
 end
 
 --- The metadata for a copy of the commit in another store. The position and the start of a job

@@ -7,6 +7,7 @@ local job_topic = {
     min_compaction_lag_ms = 0,
   },
   RECORD = "job/", -- and the group: the key of the record of a job with tables
+  REGISTRATION = "topics/", -- what release 0.4.0 had in its place
 }
 
 ---@param topic sediment.topic

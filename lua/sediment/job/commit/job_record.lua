@@ -78,7 +78,7 @@ end
 -- Returns the record and what release 0.4.0 has registered, each if there is one.
 local function read(self, wanted_serial)
   local group = self.run.options.group
-  local key, old_key = job_topic.RECORD .. group, old_encodings.REGISTRATION .. group
+  local key, old_key = job_topic.RECORD .. group, job_topic.REGISTRATION .. group
   self.topic = internal_topics.open_job_topic(self.run.options.store)
   local values = job_topic.read(self.topic)
   local record = job_commit.parse_record(values[key])

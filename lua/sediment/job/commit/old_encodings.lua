@@ -2,7 +2,7 @@
 local job_commit = require "sediment.metadata.job_commit"
 local position = require "sediment.topic.position"
 
-local old_encodings = { REGISTRATION = "topics/" }
+local old_encodings = {}
 
 --- Returns the `inputs` and `outputs` of a job's record. The registration had their names, and the
 --- commits had the numbers of partitions.

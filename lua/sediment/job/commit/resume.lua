@@ -59,17 +59,20 @@ local function positions_of(job)
       partitions.set(positions, input.topic, input.partition, position_of(committed))
       if was_moved(job, input.topic, committed) then
         is_moved = true
-        is_rewound = is_rewound or committed.metadata ~= job_commit.MOVED_FORWARD
+        is_rewound = is_rewound or committed.metadata ~= job_commit.MOVED_ELSEWHERE
       end
     end
   end
   return positions, is_moved, is_rewound
 end
 
-local function is_at_start(run, positions)
-  for _, input in ipairs(run.positions.inputs) do
+local function is_at_start(job, positions)
+  for _, input in ipairs(job.run.positions.inputs) do
     local at = partitions.find(positions, input)
     if at and at.offset > input.start then return false end
+    -- Retention has moved the start of a partition that the seek has left alone.
+    local is_unmoved = at and partitions.find(job.commits, input).job
+    if is_unmoved and at.offset > (at.first or 0) then return false end
   end
   return true
 end
@@ -100,6 +103,15 @@ local function lost_offsets(job)
     local output = lacks_commits(job, topic) and used_output(job)
     if output then return LOST:format(topic, output) end
   end
+end
+
+-- `copy --group` carries the commits of one input at a time.
+local function is_partly_copied(job, positions)
+  if not job.record.newest.copied then return false end
+  for _, topic in ipairs(job.run.script.reads) do
+    if not positions[topic] then return true end
+  end
+  return false
 end
 
 -- For a group whose last run may have had a checkpoint.
@@ -159,7 +171,7 @@ return function(job)
   local run, facts = job.run, job.record.facts
   if run.from ~= nil then return nil, "--from moves the job" end
   local positions, is_moved, is_rewound = positions_of(job)
-  if is_rewound and is_at_start(run, positions) then
+  if is_rewound and is_at_start(job, positions) then
     run.from = "earliest"
     return nil, REWOUND
   end
@@ -167,6 +179,7 @@ return function(job)
   local lost = lost_offsets(job)
   if not (lost or next(job.commits)) then return nil, run.interruption end
   if job.record.is_missing then run.notify(NO_RECORD) end
+  if not lost and is_partly_copied(job, positions) then run.notify(REREAD) end
 
   local saved = {
     positions = positions, caught_up = job.record.newest.time or run.positions.began,
