@@ -41,6 +41,12 @@ local function best_seed(last, wanted)
 end
 
 describe("random histories", function()
+  it("allow for a stale checkpoint that was removed before its topic was recreated", function()
+    local text = "create expire_key job expire_key expire_tombstones maintain create job "
+    local steps = require("lifecycle.script").parse((text:gsub(" ", "\n")))
+    assert.is_nil(history.run(steps, { counts = {} }))
+  end)
+
   it("return the model's answers, in every operation", function()
     local options, seed = { counts = {} }, FIRST - 1
     for i = 1, MOST do

@@ -94,6 +94,16 @@ local function situation(world, job)
   return flags
 end
 
+--- Call it before a topic is recreated. Maintenance may have removed a checkpoint that holds
+--- deleted keys while the log could still rebuild it.
+function jobs.recreating(world, topic)
+  for _, job in pairs(world.stored.jobs or {}) do
+    local reads_it = job.ids and job.ids[topic.name] == topic.id
+    local is_stale = reads_it and model.unread(topic, job.read).deletions
+    if is_stale and not situation(world, job).irreplaceable then job.may_reset = true end
+  end
+end
+
 local function present_records(world, job)
   local present = {}
   for _, name in ipairs(job.inputs) do

@@ -1,5 +1,6 @@
 -- Creating and recreating topics, and adding partitions.
 local draw = require "lifecycle.draw"
+local jobs = require "lifecycle.operations.jobs"
 local model = require "lifecycle.model"
 local partitioners = require "lifecycle.partitioners"
 
@@ -43,7 +44,8 @@ steps.create = {
     return step
   end,
   run = function(world, step)
-    local config = config_of(step)
+    local config, replaced = config_of(step), world.stored.topics[step.topic]
+    if replaced then jobs.recreating(world, replaced) end
     config.partitioner = world:has_release "0.3.0" and step.partitioner or nil
     world:call(step.process, "create", { name = step.topic, config = config })
     local topic = model.new {
