@@ -280,7 +280,8 @@ flips:  ## flip every bit and truncate every file of small stores (SEEDS="1 2 3"
 	@$(O)/tables --flips
 	@$(O)/checkpoints --flips
 	@for seed in $(or $(SEEDS),1 2 3); do for closed in '' --unclean; do for opened in '' --readonly; do \
-	  $(O)/flips --seed $$seed $$closed $$opened || exit 1; done; done; done
+	  for copied in '' --copied; do $(O)/flips --seed $$seed $$closed $$opened $$copied || exit 1; \
+	  done; done; done; done
 
 SWEEPS := build/errors build/syscalls build/5.4/memory build/luajit/memory
 sweeps: flips  ## run flips, then fail every system call and allocation once

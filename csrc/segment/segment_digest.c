@@ -28,7 +28,15 @@ static sdm_digest *load(sdm_segment *s, int64_t *size) {
   return NULL;
 }
 
-/* One of another size is believed when it was made of this very file: that was cut then. A segment that is just being closed has its digest before anybody
+/* Whether the digest was made of this file, or of its original. */
+static bool is_own(const sdm_segment *s, const sdm_digest *d, const sdm_rewrites *known) {
+  sdm_rewrites found;
+  if (d->inode == s->inode || sdm_segment_is_remote(s)) return true;
+  if (!known && sdm_rewrites_find(s->fs, s->dir, &found) < 0) return true;
+  return !sdm_rewrites_cover(known ? known : &found, s->base_offset);
+}
+
+/* One of another size is believed when it is this file's own: that was cut then. A segment that is just being closed has its digest before anybody
 ** is told, and a reader's limit may be behind that.
 */
 static const sdm_digest *digest_of(sdm_segment *s) {
@@ -37,7 +45,7 @@ static const sdm_digest *digest_of(sdm_segment *s) {
     int64_t size;
     s->digest = load(s, &size);
     s->digest_asked = s->digest || !sdm_fetch_failed();
-    if (s->digest) s->digest->cut = s->digest->inode == s->inode && s->digest->size > size;
+    if (s->digest) s->digest->cut = s->digest->size > size && is_own(s, s->digest, NULL);
     if (s->digest && s->digest->size != size && !s->digest->cut) {
       sdm_digest_free(s->digest);
       s->digest = NULL;
@@ -134,17 +142,22 @@ int sdm_segment_digest_make(sdm_segment *s, int64_t size, bool dense) {
   return rc;
 }
 
-sdm_digest_state sdm_segment_digest_state(sdm_segment *s) {
+static sdm_digest_state compare(sdm_segment *s, const sdm_digest *d, int64_t size,
+                                const sdm_rewrites *known) {
   sdm_told told;
+  if (d->size < size) return SDM_DIGEST_OTHER;
+  if (d->size == size) return known && is_own(s, d, known) ? SDM_DIGEST_OWN : SDM_DIGEST_FITS;
+  if (is_own(s, d, known)) return SDM_DIGEST_CUT;
+  sdm_segment_told(s, &told);
+  return told.batch.position >= size ? SDM_DIGEST_CUT : SDM_DIGEST_OTHER;
+}
+
+sdm_digest_state sdm_segment_digest_state(sdm_segment *s, const sdm_rewrites *known) {
   int64_t size;
   sdm_mutex_lock(&s->lock);
   sdm_digest *d = load(s, &size);
   sdm_mutex_unlock(&s->lock);
-  sdm_digest_state state = !d ? SDM_DIGEST_NONE : d->size != size ? SDM_DIGEST_OTHER : d->inode == s->inode ? SDM_DIGEST_OWN : SDM_DIGEST_FITS;
-  if (state == SDM_DIGEST_OTHER && d->size > size) {
-    sdm_segment_told(s, &told);
-    if (d->inode == s->inode || told.batch.position >= size) state = SDM_DIGEST_CUT;
-  }
+  sdm_digest_state state = d ? compare(s, d, size, known) : SDM_DIGEST_NONE;
   sdm_digest_free(d);
   return state;
 }

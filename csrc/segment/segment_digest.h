@@ -5,6 +5,7 @@
 #define SDM_SEGMENT_SEGMENT_DIGEST_H
 
 #include "format/digest.h"
+#include "segment/rewrites.h"
 #include "segment/scanner.h"
 #include "segment/segment.h"
 
@@ -29,11 +30,13 @@ int sdm_segment_digest_install(sdm_segment *s, const sdm_buf *bytes);
 typedef enum sdm_digest_state {
   SDM_DIGEST_NONE,
   SDM_DIGEST_FITS,
-  SDM_DIGEST_OWN,                        /* it fits, and was made of this very file */
-  SDM_DIGEST_CUT,                        /* the .log is shorter, and it is the file of which it was made, or the index tells of more as well */
+  SDM_DIGEST_OWN,                        /* it fits, and was made of this file or of its original */
+  SDM_DIGEST_CUT,                        /* the .log is shorter, and the digest is its own, or the index tells of more as well */
   SDM_DIGEST_OTHER                       /* it is another, as a broker's cleaning leaves */
 } sdm_digest_state;
-sdm_digest_state sdm_segment_digest_state(sdm_segment *s);
+
+/* Without `known`, it lists the directory for a .log that is too short, and returns FITS for OWN. */
+sdm_digest_state sdm_segment_digest_state(sdm_segment *s, const sdm_rewrites *known);
 int sdm_segment_digest_bind(sdm_segment *s);       /* from now on it is of this file, not of that of which it was made. 1: it is; 0: there is none */
 
 #endif

@@ -42,6 +42,9 @@ sim_disk *sim_reboot(const sim_disk *d);  /* nothing was lost */
 /* What other programs find when every process has died: all that programs saw, under the same boot. */
 sim_disk *sim_death(const sim_disk *d);
 
+/* Gives every file a new inode, as a copy of the tree has. */
+void sim_renumber(sim_disk *d);
+
 /* After a sync that failed, what programs see of the file is what the medium has, as Btrfs has it; else it stays, as ext4 and XFS have it. */
 void sim_set_reverting(sim_disk *d, bool reverting);
 

@@ -270,3 +270,7 @@ sim_disk *sim_death(const sim_disk *d) {
   out->root->refs = 1;
   return out;
 }
+
+void sim_renumber(sim_disk *d) {
+  for (sim_node *n = d->nodes; n; n = n->next) n->inode = ++d->next_inode;
+}

@@ -17,7 +17,7 @@
 #include "store/open.h"
 #include "catalog/store.h"
 
-static const char usage[] = "flips [--seed SEED] [--every N] [--unclean] [--readonly]      N: only each Nth change\n";
+static const char usage[] = "flips [--seed SEED] [--every N] [--unclean] [--readonly] [--copied]      N: only each Nth change\n";
 
 enum { STEPS = 90, RECORDS_MAX = 500, FAILURES_SHOWN = 20, HANGS_AFTER_S = 20 };
 
@@ -39,7 +39,7 @@ typedef struct flips {
   const char *log;
   bool said;                              /* damage was reported */
   bool unclean, cut;                      /* the store was not closed; the change is a cut */
-  bool readonly;
+  bool readonly, copied;
 } flips;
 
 __attribute__((format(printf, 2, 3))) static void wrong(flips *f, const char *format, ...) {
@@ -353,6 +353,7 @@ static void build(flips *f, uint64_t seed) {
   world_leave(&f->w);
   sim_free(f->w.disk);
   f->w.disk = d;
+  if (f->copied) sim_renumber(d);
   learn_all(f);
 }
 
@@ -363,8 +364,8 @@ static void count_changes(void *context, const char *path, int64_t size) {
 static void say_what(flips *f, uint64_t seed) {
   sim_each_file(f->w.disk, count_changes, f);
   f->changes = (f->changes + f->every - 1) / f->every;
-  printf("flips: %llu changes of the store of seed %llu, %s, opened %s\n", (unsigned long long)f->changes, (unsigned long long)seed,
-         f->unclean ? "not closed" : "closed in order", f->readonly ? "read-only" : "as by a writer");
+  printf("flips: %llu changes of the store of seed %llu, %s%s, opened %s\n", (unsigned long long)f->changes, (unsigned long long)seed,
+         f->unclean ? "not closed" : "closed in order", f->copied ? ", copied" : "", f->readonly ? "read-only" : "as by a writer");
   fflush(stdout);
 }
 
@@ -372,7 +373,7 @@ int main(int argc, char **argv) {
   flips f = {.every = 1};
   uint64_t seed = 1;
   command_line(argc, argv, (command_option[]){{"--seed", .number = &seed}, {"--every", .number = &f.every}, {"--unclean", .given = &f.unclean},
-               {"--readonly", .given = &f.readonly}, {NULL}}, usage);
+               {"--readonly", .given = &f.readonly}, {"--copied", .given = &f.copied}, {NULL}}, usage);
   build(&f, seed);
   say_what(&f, seed);
   the_flips = &f;

@@ -4,6 +4,7 @@
 #include "segment/recover_files.h"
 #include "segment/reindex.h"
 #include "segment/scanner.h"
+#include "segment/segment_digest.h"
 
 static int corrupt_at(const sdm_adoption *a, const sdm_segment *s, int64_t position) {
   return sdm_fail(SDM_CORRUPT, "%s/%020lld.log is corrupt at position %lld, and nothing was imported; take the directory from another replica, "
@@ -43,9 +44,9 @@ static int overlaps(const sdm_adoption *a, const sdm_segment *s, int64_t end, in
                   (long long)s->base_offset, (long long)end - 1, (long long)next_base);
 }
 
-static int was_cut(const sdm_adoption *a, const sdm_segment *s, int64_t position) {
-  return sdm_fail(SDM_CORRUPT, "%s/%020lld.log is truncated: it ends at byte %lld, but its indexes point past the end; nothing was imported; "
-      "take the directory from another replica", a->from, (long long)s->base_offset, (long long)position);
+static int was_cut(const sdm_adoption *a, const sdm_segment *s, int64_t position, const char *evidence) {
+  return sdm_fail(SDM_CORRUPT, "%s/%020lld.log is truncated: it ends at byte %lld, but its %s past the end; nothing was imported; "
+      "take the directory from another replica", a->from, (long long)s->base_offset, (long long)position, evidence);
 }
 
 static int verify(sdm_adoption *a, sdm_segment *s, size_t i) {
@@ -54,11 +55,14 @@ static int verify(sdm_adoption *a, sdm_segment *s, size_t i) {
   bool last = i + 1 == a->count;
   sdm_told told;                           /* by the source's indexes, which were copied for this */
   sdm_segment_told(s, &told);
-  int rc = sdm_reindex(s, s->size, a->cfg->index_interval_bytes, SDM_REINDEX_RECORDS | (last ? 0 : SDM_REINDEX_FINAL | SDM_REINDEX_DIGEST), &found);
+  bool is_short = !last && sdm_segment_digest_state(s, NULL) == SDM_DIGEST_CUT;
+  int rc = sdm_segment_digest_drop(s);
+  if (rc == 0) rc = sdm_reindex(s, s->size, a->cfg->index_interval_bytes, SDM_REINDEX_RECORDS | (last ? 0 : SDM_REINDEX_FINAL | SDM_REINDEX_DIGEST), &found);
   if (rc < 0) return rc;
   if (found.corrupt_batches > 0) return corrupt_at(a, s, found.corrupt_position);
   if (!last && found.next_offset > a->bases[i + 1]) return overlaps(a, s, found.next_offset, a->bases[i + 1]);
-  if (!last && sdm_told_more(&told, found.position, found.next_offset, found.max_timestamp)) return was_cut(a, s, found.position);
+  if (!last && sdm_told_more(&told, found.position, found.next_offset, found.max_timestamp)) return was_cut(a, s, found.position, "indexes point");
+  if (is_short) return was_cut(a, s, s->size, "digest points");
   if (found.position < s->size && (rc = cut(a, s, found.position, last)) < 0) return rc;
   rc = sdm_segment_file(s, SDM_FILE_LOG, &f);
   if (rc == 0) rc = a->fs->set_modified(f, s->modified_ms);

@@ -91,7 +91,7 @@ static int take_closed(backup *b, sdm_segment *s, int64_t next_base) {
   char *from = source(s, SDM_FILE_LOG);
   if (rc == 0) rc = from ? sdm_segment_check_name(s, from) : sdm_no_memory();      /* so those were its own */
   sdm_free(from);
-  if (rc == 0 && copied) rc = bind(b, s);
+  if (rc == 0 && copied && sdm_segment_digest_state(s, NULL) != SDM_DIGEST_OTHER) rc = bind(b, s);
   sdm_segment_rest(s);
   return rc;
 }

@@ -112,9 +112,9 @@ static int check_rest(verification *x, sdm_walk *w) {
 static int check_cut(verification *x, const sdm_walk *w) {
   sdm_told told;
   if (x->damaged || active(x)) return 0;
-  sdm_digest_state state = sdm_segment_digest_state(x->segment);
+  sdm_digest_state state = sdm_segment_digest_state(x->segment, NULL);
   sdm_segment_told(x->segment, &told);
-  bool vouched = state == SDM_DIGEST_FITS || state == SDM_DIGEST_OWN;
+  bool vouched = state == SDM_DIGEST_FITS;
   if (vouched || (state != SDM_DIGEST_CUT && !sdm_told_more(&told, w->position, w->next_offset, x->indexes.max_timestamp))) return 0;
   return problem(x, w->position, w->next_offset, sdm_fail(SDM_CORRUPT, "%s is truncated: it ends at byte %lld, but its %s past the end", w->scan.file->path,
                  (long long)w->position, state == SDM_DIGEST_CUT ? "digest points" : "indexes point"), SDM_HARM_DATA);
@@ -173,7 +173,7 @@ static int check_whole(verification *x) { return sdm_index_audit_lacks_file(&x->
 
 static int check_digest(verification *x) {
   sdm_file *f;
-  sdm_digest_state state = sdm_segment_digest_state(x->segment);
+  sdm_digest_state state = sdm_segment_digest_state(x->segment, NULL);
   if (active(x) || (state != SDM_DIGEST_NONE && state != SDM_DIGEST_OTHER)) return 0;
   int rc = sdm_segment_file(x->segment, SDM_FILE_DIGEST, &f);
   if (rc < 0) return rc == SDM_NOT_FOUND ? 0 : rc;

@@ -53,6 +53,7 @@ typedef struct recovery {
   int64_t truncated, padding, corrupt;   /* padding: unused space within `truncated` */
   bool damaged_end;                      /* the last segment has damage in it: no more appends to it */
   bool broker;                           /* one has worked in the folder since Sediment did */
+  sdm_rewrites rewrites;                 /* from before a swap was finished */
   bool fresh;                            /* no record was ever in it */
   bool unsaved;                          /* the state file is not known to be on the disk: its writer failed, or died, before the page had its number */
   bool as_told;                          /* the last segment was as the page or the state file says */
@@ -155,7 +156,7 @@ static bool trusted(const recovery *r, int64_t next_base) { return r->same_boot 
 ** fail, and what they do not cover is not laundered.
 */
 static int look_at_digest(recovery *r, sdm_segment *s, bool believed, bool *anew) {
-  sdm_digest_state state = sdm_segment_digest_state(s);
+  sdm_digest_state state = sdm_segment_digest_state(s, &r->rewrites);
   *anew = r->broker || (believed ? (state == SDM_DIGEST_NONE && s->size > 0) || state == SDM_DIGEST_OTHER : state != SDM_DIGEST_OWN);
   if (*anew) return sdm_segment_digest_drop(s);
   if (state != SDM_DIGEST_CUT) return 0;
@@ -437,10 +438,10 @@ static int64_t end_with_stage(const recovery *r) {
 static int recover_segments(recovery *r) {
   int64_t start = r->log_start > r->state.log_start ? r->log_start : r->state.log_start;
   int64_t known_to = r->same_boot || r->state.clean ? INT64_MAX : r->recovery_point;
-  int rc = sdm_recover_files(r->log->fs, r->log->dir, start > r->uploaded_end ? start : r->uploaded_end, known_to, &r->bases, &r->count);
-  int64_t broker_end;
-  if (rc == 0) rc = sdm_broker_end(r->log->fs, r->log->dir, &broker_end);
+  int rc = sdm_rewrites_find(r->log->fs, r->log->dir, &r->rewrites);
+  if (rc == 0) rc = sdm_recover_files(r->log->fs, r->log->dir, start > r->uploaded_end ? start : r->uploaded_end, known_to, &r->bases, &r->count);
   if (rc < 0) return rc;
+  int64_t broker_end = r->rewrites.broker_end;
   r->broker = r->state.clean && broker_end > r->state.end;
   if (broker_end > r->state.cleaned_end) r->state.cleaned_end = broker_end;
   if (broker_end > r->state.foreign_end) r->state.foreign_end = broker_end;

@@ -1,4 +1,5 @@
 -- Backing the store up, and putting the backup in its place.
+local disk = require "disk"
 local draw = require "lifecycle.draw"
 local fault = require "lifecycle.fault"
 local model = require "lifecycle.model"
@@ -49,7 +50,9 @@ steps.restore = {
     if not saved or lost_remote_records(world, saved) then return "skipped" end
     for id in pairs(world.workers) do world:kill(id) end
     world:remove "store"
-    assert(os.rename(world:path "backup", world:path "store"))
+    -- A copy has other inodes than its digests name.
+    assert(disk.run(("cp -a '%s' '%s'"):format(world:path "backup", world:path "store")) == 0)
+    world:remove "backup"
     world.stored, world.outside.backup, world.restores = saved, nil, world.restores + 1
     if saved.tier then world:command { "tier", "--claim", "--force", "--store", "store" } end
     world:tally "answered"
