@@ -20,7 +20,7 @@ struct sdm_topic {
   int64_t metadata_checked_ms;
   int64_t place_second;                    /* in_place.h: the second of the last check, */
   int place_checks;                        /* and how many succeeded in it */
-  bool catch_up_enabled;
+  bool catch_up_enabled, has_round_robin;
   int borrowers;                           /* transactions, each of which releases it too */
 };
 

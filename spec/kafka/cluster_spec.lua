@@ -142,6 +142,15 @@ describe("a cluster", function()
       assert.equal(5, #seen + 1)
     end)
 
+    it("spreads the records without a key of stores that append only one", function()
+      local topic, _, name = topic_of { partitions = 5 }
+      local _, first = assert(topic:append(nil, "v"))
+      for _ = 1, 20 do
+        if select(2, assert(open():topic(name):append(nil, "v"))) ~= first then return end
+      end
+      error("every store has begun with partition " .. first)
+    end)
+
     it("is read from where a consumer was put last, whatever is said of where it was before", function()
       local topic, _, name = topic_of()
       for i = 1, 5 do topic:append("k", "v" .. i) end

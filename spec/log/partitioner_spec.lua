@@ -69,4 +69,18 @@ describe("the default partitioner", function()
     assert.equal(4, (select(2, topic:append("a", "v"))))
     assert.same({ 1, 1 }, { topic:latest(0), topic:latest(4) })
   end)
+
+  it("spreads the records without a key of handles that append only one", function()
+    local _, store, topic = support.begin { partitions = 3 }
+    assert.equal(0, select(2, topic:append(nil, "v")))
+    for _, append in ipairs {
+      function(handle) return handle:append(nil, "v") end,
+      function(handle) return handle:append_batch { { value = "v" } } end,
+      function(handle) return store:transaction(function(tx) tx:append(handle, nil, "v") end) end,
+    } do
+      local before = { [0] = topic:latest(0), topic:latest(1), (topic:latest(2)) }
+      for _ = 1, 100 do assert(append(assert(store:topic "t"))) end
+      for p = 0, 2 do assert.is_true(topic:latest(p) > before[p]) end
+    end
+  end)
 end)

@@ -128,10 +128,9 @@ static int next_partition(lua_State *L) {
   const char *key = luaL_optlstring(L, 2, NULL, &size);
   sdm_topic *t = sdml_topic_check(L, 1)->topic;
   if (sdm_topic_check(t) < 0) return 0;
-  uint32_t turn = t->round_robin + (uint32_t)lua_toboolean(L, 3);
   sdm_record r = {.key = (const void *)key, .key_size = key ? (int32_t)size : -1};
   sdml_pushint(L, sdm_topic_choose_partition(t, &r));
-  t->round_robin = turn;
+  if (!key && !lua_toboolean(L, 3)) t->round_robin--;
   lua_pushboolean(L, t->entry.earlier.count > 0);
   return 2;
 }

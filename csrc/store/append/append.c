@@ -1,15 +1,33 @@
 /* Appending to a topic: which partitions a record goes to, and the short path for single ones. */
 #include "catalog/restore.h"
+#include "os/host.h"
 #include "store/topic.h"
 
 static int32_t home_of(const sdm_topic *t, const sdm_record *r) {
   return sdm_partition_of(t->partitioning, r->key, (size_t)r->key_size);
 }
 
+/* Handles that append only a few records must not all begin with the same partition. An empty
+** partition 0 comes first, so that a new topic fills in order. */
+__attribute__((noinline)) static void start_round_robin(sdm_topic *t) {
+  sdm_log *first;
+  int64_t end = 0;
+  uint16_t drawn = 0;
+  if (sdm_topic_checked_log(t, 0, sdm_store_now(t->store), &first) == 0)
+    sdm_log_latest(first, &end);
+  if (end > 0) sdm_random(&drawn, sizeof drawn);
+  t->round_robin = drawn;
+  t->has_round_robin = true;
+}
+
+static int32_t take_turn(sdm_topic *t) {
+  if (!t->has_round_robin) start_round_robin(t);
+  return (int32_t)(t->round_robin++ % (uint32_t)t->entry.partitions);
+}
+
 static int32_t choose(sdm_topic *t, const sdm_record *r) {
-  int32_t n = t->entry.partitions;
-  if (n == 1) return 0;
-  if (r->key_size < 0) return (int32_t)(t->round_robin++ % (uint32_t)n);
+  if (t->entry.partitions == 1) return 0;
+  if (r->key_size < 0) return take_turn(t);
   return home_of(t, r);
 }
 
@@ -30,7 +48,7 @@ static int choose_for_batch(sdm_topic *t, const sdm_record *records, size_t coun
     }
     found = p;
   }
-  *out = found >= 0 ? found : (int32_t)(t->round_robin++ % (uint32_t)n);
+  *out = found >= 0 ? found : take_turn(t);
   return 0;
 }
 

@@ -186,7 +186,7 @@ function Stored:end_at(name, p, to) self.ends[name][p] = to end
 ---@param name string
 ---@return boolean?
 function Stored:has_grown(name)
-  if self.is_local then return select(2, core.next_partition(self.topics[name])) == true end
+  if self.is_local then return select(2, core.next_partition(self.topics[name], "")) == true end
 end
 
 function Stored:log(name, p) return self.topics[name], p end
