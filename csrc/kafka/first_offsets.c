@@ -44,14 +44,23 @@ static void reset_unusable(sdk_client *c, const rd_kafka_topic_partition_list_t 
   }
 }
 
+static void expect_offsets(sdk_skips *skips, const rd_kafka_topic_partition_list_t *list) {
+  for (int i = 0; i < list->cnt; i++) {
+    const rd_kafka_topic_partition_t *of = &list->elems[i];
+    sdk_skips_expect(skips, of->topic, of->partition, of->offset);
+  }
+}
+
 void sdk_first_offsets_find(sdk_client *c, rd_kafka_t *member, sdk_reset reset,
-                            rd_kafka_topic_partition_list_t *partitions) {
+                            rd_kafka_topic_partition_list_t *partitions, sdk_skips *skips) {
+  expect_offsets(skips, partitions); /* They have none yet. */
   if (reset.to == SDK_RESET_ERROR || partitions->cnt == 0 || c->closed) return;
   int64_t half = c->timeout_ms / 2;
   int64_t until_ms = sdm_monotonic_ms() + (half < PATIENCE_MS ? half : PATIENCE_MS);
   rd_kafka_topic_partition_list_t *commits = rd_kafka_topic_partition_list_copy(partitions);
   sdk_place *places = sdm_calloc(2 * (size_t)commits->cnt, sizeof *places);
   if (places && !rd_kafka_committed(member, commits, left_ms(until_ms))) {
+    expect_offsets(skips, commits);
     reset_unusable(c, commits, reset, until_ms, places, partitions);
   }
   sdm_free(places);

@@ -13,6 +13,7 @@
 #include "kafka/first_offsets.h"
 #include "kafka/inner.h"
 #include "kafka/reclaimer.h"
+#include "kafka/skips.h"
 
 struct sdk_member {
   sdk_client *client;
@@ -30,6 +31,7 @@ struct sdk_member {
   unsigned epoch;
   sdk_fetching fetching;
   sdk_reclaimer reclaimer;
+  sdk_skips skips;
 };
 
 /* ---- what is its own ---- */
@@ -58,7 +60,7 @@ static void rebalance(rd_kafka_t *rk, rd_kafka_resp_err_t err, rd_kafka_topic_pa
   bool keeps_others = is_cooperative(rk) && !rd_kafka_assignment_lost(rk);
   note_loss(m);
   if (assigned) {
-    sdk_first_offsets_find(m->client, rk, m->reset, partitions);
+    sdk_first_offsets_find(m->client, rk, m->reset, partitions, &m->skips);
     if (m->first) rd_kafka_topic_partition_list_destroy(m->first);
     m->first = rd_kafka_topic_partition_list_copy(partitions);
   }
@@ -170,10 +172,16 @@ int sdk_member_next(sdk_member *m, int timeout_ms, sdk_record *out) {
   m->message = message;
   if (!message) return SDK_NOTHING;
   if (message->rkt) sdk_record_of(message, out);
+  bool has_offset = !message->err || message->err == RD_KAFKA_RESP_ERR__PARTITION_EOF;
+  if (has_offset) sdk_skips_note(&m->skips, m->rk, message);
   if (message->err) return judge(m, message, out);
   note_arrival(m, out);
   sdk_well(m->client);
   return SDK_RECORD;
+}
+
+bool sdk_member_skipped(sdk_member *m, sdk_place *from, int64_t *log_start) {
+  return sdk_skips_take(&m->skips, from, log_start);
 }
 
 int sdk_member_look(sdk_member *m, int timeout_ms) {
@@ -278,6 +286,7 @@ int sdk_member_seek(sdk_member *m, const char *topic, int32_t partition, int64_t
   if (err == RD_KAFKA_RESP_ERR__STATE || is_restarting(err)) err = restart(m, topic, partition, offset);
   if (err) return sdk_fail(m->client, err, NULL, "seek in %s-%d", topic, (int)partition);
   note_sought(m, rd_kafka_topic_partition_list_find(m->own, topic, partition), offset);
+  sdk_skips_expect(&m->skips, topic, partition, offset);
   drop_waiting(m, topic, partition);
   return 0;
 }
@@ -443,6 +452,7 @@ void sdk_member_free(sdk_member *m) {
   if (m->own) rd_kafka_topic_partition_list_destroy(m->own);
   if (m->first) rd_kafka_topic_partition_list_destroy(m->first);
   if (m->rk) sdk_handle_end(m->rk, stuck);
+  sdk_skips_free(&m->skips);
   sdk_client_release(m->client);
   sdm_free(m);
 }

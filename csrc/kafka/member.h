@@ -16,6 +16,8 @@ int sdk_member_new(sdk_client *c, const char *group, const char *const *topics, 
 /* As sdk_reader_next, and SDK_ASSIGNED. SDM_OFFSET_OUT_OF_RANGE also: nothing is committed, and reset is "error". */
 int sdk_member_next(sdk_member *m, int timeout_ms, sdk_record *out);
 
+bool sdk_member_skipped(sdk_member *m, sdk_place *from, int64_t *log_start); /* see skips.h */
+
 /* Asks the cluster for its topics anew, so that those that the group wants and that were missing are found. */
 int sdk_member_look(sdk_member *m, int timeout_ms);
 

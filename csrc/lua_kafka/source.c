@@ -203,6 +203,19 @@ static int source_fill(lua_State *L) {
   return 3 + push_event(L, o, rc, &r);
 }
 
+/* source:skipped() -> topic, partition, first deleted offset, log start | nothing */
+static int source_skipped(lua_State *L) {
+  sdk_place from;
+  int64_t log_start;
+  sdkl_source *o = sdml_self(L, SDKL_SOURCE);
+  if (!o->member || !sdk_member_skipped(o->member, &from, &log_start)) return 0;
+  lua_pushstring(L, from.topic);
+  sdml_pushint(L, from.partition);
+  sdml_pushint(L, from.offset);
+  sdml_pushint(L, log_start);
+  return 4;
+}
+
 /* ---- places: (topic, partition ...) are arguments 2, 3 ---- */
 
 static sdk_place place_of(lua_State *L) {
@@ -421,7 +434,7 @@ void sdkl_open_source(lua_State *L) {
   static const luaL_Reg methods[] = {
     { "next", source_next }, { "fill", source_fill }, { "start", source_start }, { "stop", source_stop }, { "assignment", source_assignment }, { "seek", source_seek }, { "ends", source_ends }, { "look", source_look },
     { "is_unstable", source_is_unstable }, { "pause", source_pause }, { "committed", source_committed }, { "commit", source_commit }, { "close", source_close },
-    { "identity", source_identity }, { NULL, NULL },
+    { "identity", source_identity }, { "skipped", source_skipped }, { NULL, NULL },
   };
   static const luaL_Reg meta[] = { { "__gc", source_gc }, { "__close", source_close }, { NULL, NULL } };
   sdml_class(L, SDKL_SOURCE, methods, meta);

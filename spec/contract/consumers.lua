@@ -1,5 +1,6 @@
 -- Consumers: what they are given, where they begin and go on, commits.
 local contract = require "contract.store"
+local logged = require "logged"
 local support = require "support"
 
 local fails, raised, drain = contract.fails, support.raised, contract.drain
@@ -393,4 +394,49 @@ it("are told mistakes with the same words", function()
   refuses("topic: string expected", consumer.position, consumer)
   refuses("an offset, \"earliest\", \"latest\" or {time = ms} expected", consumer.seek, consumer, name, 0, "middle")
   refuses("call it with ':'", consumer.poll)
+end)
+
+it("log once the records that were deleted before they were read", function()
+  each_kind(function(group)
+    local topic, store, name = filled(1, 2)
+    local options = { topics = { name }, group = group }
+    local consumer = assert(store:consumer(options))
+    local function delete_before(offset)
+      while topic:latest() <= offset do assert(topic:append("k", "v")) end
+      assert(topic:delete_records(offset))
+      contract.settle(store)
+    end
+    local lines = logged(function()
+      assert.equal(2, #drain(consumer))
+      -- A local reader that stayed open could still return the records.
+      assert(consumer:seek(name, 0, 2) and consumer:pause(name, 0))
+      delete_before(5)
+      assert(consumer:resume(name, 0))
+      assert.equal(1, #drain(consumer))
+      if not group then return end
+      assert(consumer:commit() and consumer:close())
+      delete_before(9)
+      consumer = assert(store:consumer(options))
+      assert.equal(1, #drain(consumer))
+    end)
+    assert.equal(group and 2 or 1, #lines)
+    assert.matches(name .. "-0: offsets 2 to 4 were deleted", lines[1], 1, true)
+    if group then assert.matches("offsets 6 to 8 were deleted before group", lines[2]) end
+    assert(consumer:close())
+  end)
+end)
+
+it("log nothing if they begin or seek after deleted records", function()
+  each_kind(function(group)
+    local topic, store, name = filled(1, 9)
+    assert(topic:delete_records(2))
+    contract.settle(store)
+    assert.same({}, logged(function()
+      local consumer = assert(store:consumer { topics = { name }, group = group })
+      assert.equal(2, assert(consumer:poll { max = 1 })[1].offset)
+      assert(topic:delete_records(5) and consumer:seek(name, 0, 7))
+      assert.equal(2, #drain(consumer))
+      assert(consumer:close())
+    end))
+  end)
 end)

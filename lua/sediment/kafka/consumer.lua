@@ -11,6 +11,7 @@ local note_poll = require("sediment.kafka.transaction").note_poll
 local objects = require "sediment.kafka.objects"
 local Feed = require "sediment.kafka.consumer.feed"
 local Places = require "sediment.kafka.consumer.places"
+local skipped = require "sediment.consumer.skipped"
 
 local fail, must = errors.fail, errors.must
 
@@ -158,9 +159,13 @@ local function open(store, options)
   if given.on_corrupt then
     fail("unsupported", "on_corrupt: only \"fail\" is supported on a Kafka cluster")
   end
-  local feed = objects.in_time(store, given.group and Feed.JOIN_MS or 0, Feed.open, store, given)
-  local backend = { store = store, life = core.life(store), feed = feed, group = given.group }
-  return consumer.new(formatted.attach(setmetatable(backend, Backend), given))
+  local backend = setmetatable({
+    store = store, life = core.life(store), group = given.group, reset = given.reset,
+  }, Backend)
+  local function on_skipped(...) skipped.log(backend, ...) end
+  local wait_ms = given.group and Feed.JOIN_MS or 0
+  backend.feed = objects.in_time(store, wait_ms, Feed.open, store, given, on_skipped)
+  return consumer.new(formatted.attach(backend, given))
 end
 
 return { open = open, metadata_limit = Backend.metadata_limit }

@@ -13,6 +13,7 @@ local consumer_options = require "sediment.consumer.options"
 local errors = require "sediment.base.errors"
 local is_purged = require("sediment.topic.position").is_purged
 local record_tables = require "sediment.consumer.record_tables"
+local skipped_records = require "sediment.consumer.skipped"
 
 local fail, must = errors.fail, errors.must
 
@@ -74,6 +75,9 @@ end
 -- topic, one without a commit was added later: then all that is in it has come since the group began.
 local function reset(self, share, position, start, log_end, floor)
   if self.reset == "none" then fail("offset_out_of_range", consumer_options.outside(share, position, start, log_end)) end
+  if position and position < start then
+    skipped_records.log(self, share.topic, share.partition, position, start)
+  end
   if self.reset ~= "latest" then return Share.stand(share, start, floor) end
   local is_new = not position and self.commits and self.commits:has(share.topic, share.topic_id)
   return Share.stand(share, is_new and start or log_end, floor)

@@ -1,5 +1,5 @@
 -- Warns when a run skips records because retention or delete_records removed them before they were
--- read. A consumer resets its position silently, so the offsets that it delivers are compared.
+-- read. It compares the offsets that are delivered, which also shows the gaps of compaction.
 local core = require "sediment.core"
 
 local DELETED = "warning: %s-%d: offsets %.0f to %.0f were deleted before they were read; " ..
@@ -19,6 +19,7 @@ SkippedRecords.__index = SkippedRecords
 ---@return sediment.job.skipped_records
 function SkippedRecords.new(run)
   local needs_all = run.windows ~= nil or run.script.rebuild == false
+  if run.source.consumer then run.source.consumer.backend.reports_skipped = true end
   local self = { run = run, expected = {}, needs_all = needs_all, is_compacted = {} }
   return setmetatable(self, SkippedRecords)
 end

@@ -280,6 +280,9 @@ function Feed:poll(max, timeout_ms, one_place)
   self:take_back()
   self.one_place, self.poll_ms = one_place, core.monotonic_ms()
   local list, message, code = errors.catch(poll, self, max, timeout_ms)
+  for topic, p, from, start in self.source.skipped, self.source do
+    self.on_skipped(topic, p, from, start)
+  end
   if not Places.MISSING[code] then return must(list, message, code) end
   for topic in pairs(self.wanted) do self:drop_if_deleted(topic) end
   self:report_deletion "untold"
@@ -365,11 +368,11 @@ function Feed:await_rebalance()
 end
 
 --- `given`: what consumer_options.take has made of the options of store:consumer.
-function Feed.open(store, given)
+function Feed.open(store, given, on_skipped)
   local self = setmetatable({
     store = store, group = given.group, reset = given.reset, wanted = {}, handles = {},
     places = {}, by_topic = {}, missing = {},             -- missing: topic -> { message, code }
-    topics = given.topics, uncommitted = given.uncommitted,
+    topics = given.topics, uncommitted = given.uncommitted, on_skipped = on_skipped,
     deleted = {},                                          -- topic -> whether the program was "told", or is "untold"
     held = {}, had = {},                                   -- places.lua: hold, new_share
     ready = {}, next = 1,                                  -- records that were met and not given yet, from `next` on

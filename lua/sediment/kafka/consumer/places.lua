@@ -189,6 +189,7 @@ local function begin_anew(self, place, had)
     return
   end
   self:go(place, self.reset == "latest" and log_end or start)
+  if had and had < start then self.on_skipped(place.topic, place.partition, had, start) end
 end
 
 -- A topic that a broker has not heard of yet is no failure; librdkafka is made to ask again.
