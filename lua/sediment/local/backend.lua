@@ -81,6 +81,7 @@ function Backend:refresh()
   if not self.member then return everything(self) end
   if self.member:refresh() or self.fresh then
     self.fresh, self.counts = false, self.member.counts
+    self.expire_at = nil
     reshare(self, self.member.assignment)
   end
   return true
@@ -168,12 +169,22 @@ local function missing(self)
   end
 end
 
+-- A group may run for months without store:maintain. Each rebalance postpones the check, because
+-- the readers of a topic may just be restarting.
+local function expire_commits(self)
+  local now, due = core.monotonic_ms(), self.expire_at
+  if due and now < due then return end
+  self.expire_at = now + must(core.option(self.store, "offsets.retention.check.interval.ms"))
+  if due then errors.catch(groups.expire, self.store, core.now(self.store), self.group) end
+end
+
 -- It returns the failure of a share, which must not take back what the others have skipped.
 local function poll(self, max, timeout_ms, one_share)
   local until_ms = timeout_ms > 0 and core.monotonic_ms() + timeout_ms
   while true do
     if self.closed or self.life.closed then fail("closed", "the consumer was closed during the poll") end
     self:refresh()
+    if self.member then expire_commits(self) end
     claims.settle(self.life, self)
     local list, message, code = fetch(self, max, one_share)
     if not list or #list > 0 then return list, message, code end

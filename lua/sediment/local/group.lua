@@ -274,6 +274,14 @@ function group.has_subscriber(members, subscribes)
   return false
 end
 
+--- Whether one of the members subscribes to a topic.
+function group.reads(members, topic)
+  for _, m in ipairs(members) do
+    if wants(m, topic) then return true end
+  end
+  return false
+end
+
 --- Looks whether anything has changed, and has `assignment`, { topic = { [p] = number } }, tell what is. True if it looked anew, false if
 --- nothing has.
 function Member:refresh()
@@ -340,19 +348,20 @@ end
 local function count_living(self, roster)
   local members = decode(self.name, (read(roster)))
   if #members == 0 then return must(core.roster_probe(self.store, self.name, 0, group.MOST - 1)) end
-  return #living(self, roster, members)
+  local alive = living(self, roster, members)
+  return #alive, alive
 end
 
---- Calls f(members), their number, while nobody can join, leave or commit; what it answers.
+--- Calls f(members, list), their number and, unless the file is corrupt, their list, while nobody can join, leave or commit; what it answers.
 function group.alone(store, name, f)
   local roster = must(core.roster(store, name))
   local function close() roster:close() end
   return errors.with_cleanup(close, under_lock, { store = store, roster = roster, name = name }, function(self)
-    local count = count_living(self, roster)
+    local count, alive = count_living(self, roster)
     local function remove_if_empty()
       if count == 0 then roster:remove() end
     end
-    return errors.with_cleanup(remove_if_empty, f, count)
+    return errors.with_cleanup(remove_if_empty, f, count, alive)
   end)
 end
 

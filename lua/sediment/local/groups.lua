@@ -2,6 +2,7 @@
 --
 -- Kafka's rule: what a group has committed expires offsets.retention.minutes after its last member has left. A member that is killed
 -- leaves no note; so the first look that finds a group without members and without a note writes one, and the time runs from there.
+-- While it has members, a commit in a topic that none of them reads expires when it is that old.
 -- The commits of `sediment run` are exempt: a job may run once a month. So are those of a group that a topic names in retention.groups.
 local lazy = require "sediment.base.lazy"
 
@@ -163,25 +164,45 @@ local function keep_ms_of(store, g, keep_ms)
   return keep_ms
 end
 
+-- Returns how many commits have expired in the topics that no member reads.
+local function expire_unsubscribed(store, commits, members, now, keep_ms)
+  local has_queue = group.has_subscriber(members, false)
+  local all, due = commits:all(), {}
+  if has_queue or offsets.has_permanent(all) then return 0 end
+  for name, partitions in pairs(all) do
+    if not group.reads(members, name) then
+      local horizon = now - keep_ms_of(store, { topics = { [name] = partitions } }, keep_ms)
+      due[name] = {}
+      for p, commit in pairs(partitions) do
+        if commit.timestamp <= horizon then due[name][p] = commit end
+      end
+    end
+  end
+  commits:forget(due)
+  return count(due)
+end
+
 -- How many offsets of one group went.
-local function expire_group(store, name, g, now, keep_ms)
+local function expire_group(store, name, g, now, keep_ms, spares_running)
   if offsets.is_permanent(store, name) or not may_be_due(g, now, keep_ms) then return 0 end
   local awaited = is_awaited(store, name, g)
   if awaited and not next(g.stale) then return 0 end
-  return group.alone(store, name, function(members)
-    if members > 0 and not next(g.stale) then return 0 end
+  return group.alone(store, name, function(members, alive)
     local commits = offsets.of_group(store, name)
     commits:forget(g.stale)
-    if members > 0 or awaited then return count(g.stale) end
-    return count(g.stale) + expire_commits(commits, now, keep_ms_of(store, g, keep_ms))
+    local stale = count(g.stale)
+    if awaited then return stale end
+    if members == 0 then return stale + expire_commits(commits, now, keep_ms_of(store, g, keep_ms)) end
+    if spares_running or not alive then return stale end
+    return stale + expire_unsubscribed(store, commits, alive, now, keep_ms)
   end)
 end
 
---- Takes back what is due at `now`: how many offsets.
-function groups.expire(store, now)
-  local found = groups.look(store)
+--- Takes back what is due at `now`: how many offsets. Of all groups, or `only` one.
+function groups.expire(store, now, only, spares_running)
+  local found = groups.look(store, only)
   local keep_ms, gone = must(core.option(store, "offsets.retention.minutes")) * MINUTE, 0
-  for name, g in pairs(found) do gone = gone + expire_group(store, name, g, now, keep_ms) end
+  for name, g in pairs(found) do gone = gone + expire_group(store, name, g, now, keep_ms, spares_running) end
   return gone
 end
 
@@ -190,7 +211,8 @@ function groups.expire_now_and_then(store)
   local now, life = core.monotonic_ms(), core.life(store)
   if life.expired_ms and now - life.expired_ms < core.option(store, "offsets.retention.check.interval.ms") then return end
   life.expired_ms = now
-  errors.catch(groups.expire, store, core.now(store))
+  -- The consumer that is being opened may be the only member that reads its topic.
+  errors.catch(groups.expire, store, core.now(store), nil, true)
 end
 
 --- store:maintain, which expires offsets as well.
