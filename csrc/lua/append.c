@@ -4,6 +4,7 @@
 #include "base/clock.h"
 #include "format/batch_records.h"
 #include "lua/local.h"
+#include "lua_common/old_appends.h"
 #include "store/table/sweep.h"
 #include "store/topic.h"
 
@@ -19,6 +20,14 @@ size_t sdml_size_limit(void *topic, sdm_codec codec) {
   return compressed ? sdm_batch_records_max(limit) : (size_t)limit;
 }
 
+void sdml_check_age(lua_State *L, sdml_topic *t, int64_t oldest, int64_t now) {
+  int64_t retention_ms = t->topic->config.retention_ms;
+  if (now - oldest <= retention_ms || retention_ms < 0) return;
+  if (t->old_append_generation == t->topic->generation + 1) return;
+  t->old_append_generation = t->topic->generation + 1;
+  sdml_report_old_append(L, oldest, now, true);
+}
+
 __attribute__((noinline)) static int append_one(lua_State *L, bool async) {
   int64_t now, offset;
   int32_t where;
@@ -31,6 +40,7 @@ __attribute__((noinline)) static int append_one(lua_State *L, bool async) {
   if (rc == 0 && o.has_ttl) rc = sdm_sweep_enable(t->topic, now);
   if (rc == 0) rc = sdm_topic_append(t->topic, &r, o.partition, o.flags, now, &offset, &where);
   if (rc < 0) return sdml_fail(L, rc);
+  if (r.timestamp < now) sdml_check_age(L, t, sdml_oldest_timestamp(&r, 1, now), now);
   sdml_pushint(L, offset);
   sdml_pushint(L, where);
   return 2;
@@ -81,8 +91,10 @@ static int append_batch(lua_State *L) {
   sdml_note_write(L, t);
   if (rc == 0 && o.has_ttl) rc = sdm_sweep_enable(t->topic, now);
   if (rc == 0) rc = sdm_topic_append_batch(t->topic, t->gathered.records, count, o.partition, o.codec, o.flags, now, &first, &last, &where);
+  int64_t oldest = rc == 0 ? sdml_oldest_timestamp(t->gathered.records, count, now) : now;
   sdml_gathered_trim(&t->gathered);
   if (rc < 0) return sdml_fail(L, rc);
+  sdml_check_age(L, t, oldest, now);
   sdml_pushint(L, first);
   sdml_pushint(L, last);
   if (!sdml_wants_partition(L)) return 2;

@@ -10,6 +10,7 @@ typedef struct sdml_topic {
   sdm_topic *topic;  /* NULL once it is closed */
   sdml_store *store; /* kept alive by the companion */
   sdml_gathered gathered;
+  uint64_t old_append_generation; /* of the configs under which one was reported, plus 1 */
 } sdml_topic;
 
 typedef struct sdml_partition {
@@ -71,6 +72,10 @@ int sdml_push_topic_stats(lua_State *L, sdm_topic *topic, int64_t now);
 
 size_t sdml_size_limit(void *topic, sdm_codec codec); /* for sdml_append_options */
 int sdml_topic_append(lua_State *L);
+
+/* After an append to the topic at index 1; see lua_common/old_appends.h. */
+void sdml_check_age(lua_State *L, sdml_topic *t, int64_t oldest, int64_t now);
+
 int sdml_begin(lua_State *L);    /* core.begin */
 int sdml_store_of(lua_State *L); /* core.store_of */
 

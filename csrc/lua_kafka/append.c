@@ -113,6 +113,7 @@ int sdkl_topic_append(lua_State *L) {
   if (rc == 0) rc = wait_for_reports(L, t->store, a, &done);
   int pushed = end(L, a, rc);
   if (rc < 0) return pushed;
+  sdkl_check_age(L, t, sdml_oldest_timestamp(&r, 1, now), now, true);
   sdml_pushint(L, done.first);
   sdml_pushint(L, done.partition);
   return 2;
@@ -190,10 +191,12 @@ static int append_batch(lua_State *L) {
   if (rc == 0) rc = begin(t, a, (int)o.codec, true);
   if (rc == 0) rc = check_sizes(t, count, o.codec);
   if (rc == 0) rc = add_all(t, a, count, o.partition);
+  int64_t oldest = rc == 0 ? sdml_oldest_timestamp(t->gathered.records, count, now) : now;
   sdml_gathered_trim(&t->gathered);
   if (rc == 0) rc = wait_for_reports(L, t->store, a, &done);
   int pushed = end(L, a, rc);
   if (rc < 0) return pushed;
+  sdkl_check_age(L, t, oldest, now, true);
   sdml_pushint(L, done.first);
   sdml_pushint(L, done.last);
   if (!sdml_wants_partition(L)) return 2;

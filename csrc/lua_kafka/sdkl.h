@@ -12,6 +12,7 @@
 #include "kafka/lookup.h"
 #include "kafka/member.h"
 #include "kafka/reader.h"
+#include "lua_common/old_appends.h"
 #include "lua_common/sdml.h"
 
 extern const char SDKL_STORE[], SDKL_TOPIC[], SDKL_READER[], SDKL_REQUEST[], SDKL_HELD[], SDKL_APPEND[], SDKL_SOURCE[], SDKL_AGENT[], SDKL_TICKET[];
@@ -35,7 +36,18 @@ typedef struct sdkl_topic {
   int64_t counted_ms;                     /* and when */
   sdm_partitioner partitioner;
   sdml_gathered gathered;
+  int64_t checked_age_ms;                 /* records up to this age need no report */
 } sdkl_topic;
+
+/* After an append to the topic at index 1. A call that cannot wait for the topic's config reports
+** only a timestamp in seconds, and recent timestamps cost no request. */
+static inline void sdkl_check_age(lua_State *L, sdkl_topic *t, int64_t oldest, int64_t now,
+                                  bool may_wait) {
+  const int64_t recent_ms = 60000, seconds_end = 10000000000;
+  if (now - oldest <= recent_ms || now - oldest <= t->checked_age_ms) return;
+  if (!may_wait && oldest >= seconds_end) return;
+  t->checked_age_ms = sdml_report_old_append(L, oldest, now, may_wait);
+}
 
 /* ---- store.c ---- */
 void sdkl_open_store(lua_State *L);                            /* pushes its table of methods, as the others here */

@@ -69,6 +69,7 @@ int sdkl_pack_record(lua_State *L) {
   sdm_free(held->memory);
   held->memory = NULL;
   sdml_pushint(L, (int64_t)(size + FRAMING));
+  sdkl_check_age(L, t, sdml_oldest_timestamp(&r, 1, now), now, false);
   return 2;
 }
 

@@ -1,5 +1,6 @@
 -- append and append_batch: results, what is read back, where records go, what is refused.
 local contract = require "contract.store"
+local logged = require "logged"
 local support = require "support"
 
 local fails, raised = contract.fails, support.raised
@@ -201,4 +202,31 @@ it("sets sediment.due under a scheduler, with sync", function()
     hours[i] = math.floor((record.headers[1][2] - start) / 3600000)
   end
   assert.same({ 1, 1, 1, 2, 3 }, hours)
+end)
+
+it("logs once for each topic that a timestamp looks like seconds", function()
+  local options = { timestamp = 1700000000 }
+  for _, append in ipairs {
+    function(topic) return topic:append("k", "v", options) end,
+    function(topic) return topic:append_async("k", "v", options) end,
+    function(topic) return topic:append_batch { {}, { value = "v", timestamp = 1700000000 } } end,
+  } do
+    local topic, store, name = contract.topic { retention_ms = "30d" }
+    local lines = logged(function()
+      assert(append(topic) and append(topic) and append(assert(store:topic(name))))
+    end)
+    assert.equal(1, #lines)
+    assert.matches("1700000000.*looks like seconds", lines[1])
+    assert(topic:flush())
+  end
+end)
+
+it("logs a timestamp only once it is older than the retention", function()
+  local now, day_ms = os.time() * 1000, 86400000
+  local topic = contract.topic({ retention_ms = "30d" }, { clock = function() return now end })
+  local function lines_at(days)
+    return logged(function() assert(topic:append("k", "v", { timestamp = now - days * day_ms })) end)
+  end
+  assert.same({}, lines_at(29))
+  assert.matches("older than retention.ms %(2592000000%).* at once$", lines_at(31)[1])
 end)

@@ -6,6 +6,7 @@ local cluster_job = require "sediment.api.cluster_job"
 local core = require "sediment.core"
 local kafka_core = require "sediment.kafka.core"
 local objects = require "sediment.kafka.objects"
+local old_appends = require "sediment.api.old_appends"
 local registry = require "sediment.registry"
 local snapshots = require "sediment.kafka.table.snapshots"
 local threaded = require "sediment.kafka.threaded.store"
@@ -21,10 +22,15 @@ local scheduled = classes.handles(threaded, plain)
 
 local api = { plain = plain, scheduled = scheduled }
 
+local function on_old_append(topic, ...)
+  return old_appends.report(kafka_core.life(topic), topic, ...)
+end
+
 local function bind()
   registry.cluster = { life = kafka_core.life, open_state = snapshots.state_store }
   core.set_methods("sediment.kafka.store", plain.store)
   core.set_methods("sediment.kafka.topic", plain.topic)
+  debug.getregistry()["sediment.kafka.topic"].on_old_append = on_old_append
 end
 
 --- sediment.open of a path that begins with kafka://

@@ -1,10 +1,13 @@
 -- Opens local stores, with or without a scheduler.
+local lazy = require "sediment.base.lazy"
+
 local append_queue = require "sediment.scheduler.append_queue"
 local classes = require "sediment.api.classes"
 local compiled = require "sediment.topic.compiled"
 local core = require "sediment.core"
 local handles = require "sediment.local.handles"
 local nginx_errors = require "sediment.base.nginx_errors"
+local old_appends = lazy.require "sediment.api.old_appends"
 
 local plain = classes.plain(function(row) return row.call or core[row[1]][row[2]] end)
 local scheduled = classes.handles(handles, plain)
@@ -30,6 +33,9 @@ function api.bind()
   core.set_methods("sediment.store", plain.store)
   core.set_methods("sediment.topic", plain.topic)
   if compiled.wrap_iterator then core.wrap_iterators(compiled.wrap_iterator) end
+  function core.topic_metatable.on_old_append(topic, ...)
+    return old_appends.report(core.life(topic), topic, ...)
+  end
   nginx_errors.install()
 end
 

@@ -1,5 +1,6 @@
 -- Reports input that is valid but may not do what the user expects.
 local cluster_configs = require "sediment.topic.cluster_configs"
+local is_epoch_seconds = require("sediment.api.old_appends").is_epoch_seconds
 local text = require "sediment.command.text"
 
 local notices = {}
@@ -15,11 +16,6 @@ local LONG_DURATIONS = {
 local function is_round_in_seconds(n)
   return n % 60 == 0 and n % 1000 ~= 0 or n % 86400 == 0 and n % 60000 ~= 0
 end
-
---- True for the years 1973 to 2286 in seconds, which all fall into early 1970 as milliseconds.
----@param n number
----@return boolean
-local function is_epoch_seconds(n) return n >= 1e8 and n < 1e10 end
 
 ---@param command string
 ---@param definitions { name: string, given: table, ignored?: table<string, any> }[]

@@ -4,6 +4,7 @@ local core = require "sediment.core"
 local errors = require "sediment.base.errors"
 local formats = require "sediment.command.formats"
 local MovedKeys = require "sediment.command.produce.moved_keys"
+local old_appends = require "sediment.api.old_appends"
 local Order = require "sediment.command.produce.order"
 local text = require "sediment.command.text"
 
@@ -43,6 +44,7 @@ local IN_FLIGHT_RECORDS, IN_FLIGHT_BYTES = 20000, 32 * 1024 * 1024
 function Sink.new(store, topic, given)
   -- A producer on a cluster may lack the permission to read configs.
   local config = topic:config() or { ["cleanup.policy"] = "", ["max.message.bytes"] = 0 }
+  old_appends.is_silent = true -- See `oldest`.
   return setmetatable({
     store = store,
     topic = topic,

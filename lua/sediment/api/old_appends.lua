@@ -1,0 +1,53 @@
+-- Logs, once for each topic, an append whose timestamp is older than the topic's retention.
+-- csrc/lua_common/old_appends.h calls `report`.
+local Scheduler = require "sediment.scheduler"
+local retention_groups = require "sediment.topic.retention_groups"
+
+local old_appends = {}
+
+local APPENDED = "sediment: warning: topic '%s': a record was appended with the timestamp %.0f"
+local TOO_OLD = ", which is older than retention.ms (%.0f), so retention can delete it at once"
+local SECONDS = "; that looks like seconds, but timestamps are milliseconds: use sediment.now()"
+
+--- True for the years 1973 to 2286 in seconds, which all fall into early 1970 as milliseconds.
+---@param n number
+---@return boolean
+function old_appends.is_epoch_seconds(n) return n >= 1e8 and n < 1e10 end
+
+-- The age at which a topic deletes a record, if the timestamp of its append alone decides that.
+local function retention_of(config)
+  if not config["cleanup.policy"]:find "delete" or config["retention.ms"] < 0 then return nil end
+  if config["message.timestamp.type"] == "LogAppendTime" then return nil end
+  if retention_groups.of(config)[1] or (config["policy.script"] or "") ~= "" then return nil end
+  return config["retention.ms"]
+end
+
+--- For a command that has a warning of its own.
+old_appends.is_silent = false
+
+--- Returns the age up to which the handle's records need no report, or nil if none does.
+---@param life table of the store
+---@param topic any
+---@param timestamp integer
+---@param now integer
+---@param may_wait boolean otherwise a cluster cannot be asked for the topic's config
+---@return integer?
+function old_appends.report(life, topic, timestamp, now, may_wait)
+  local name = tostring(topic):match "%((.*)%)"
+  life.old_appends = life.old_appends or {}
+  if old_appends.is_silent or life.old_appends[name] then return nil end
+
+  local line, is_seconds = APPENDED:format(name, timestamp), old_appends.is_epoch_seconds(timestamp)
+  local config = may_wait and topic:config()
+  if config then
+    local retention_ms = retention_of(config)
+    if not retention_ms or now - timestamp <= retention_ms then return retention_ms end
+    line = line .. TOO_OLD:format(retention_ms)
+  elseif not is_seconds then
+    return nil
+  end
+  life.old_appends[name] = true
+  Scheduler.of(life):log(is_seconds and line .. SECONDS or line)
+end
+
+return old_appends
