@@ -166,6 +166,47 @@ describe("a row mirror", function()
     end)
   end
 
+  for _, restarts in ipairs { false, true } do
+    local suffix = restarts and ", over restarts" or ""
+    local function put(...)
+      connector:put(...)
+      if restarts then mirror() end
+    end
+
+    it("warns while a row has the large value of a replaced column" .. suffix, function()
+      create {}
+      put("c", 1, "Ana", '"old"')
+      connector.fields[4] = Connector.field("bio2", "string")
+      put("u", 1, "Ana", PLACEHOLDER .. ',"bio2":"new"')
+      connector.fields[4] = nil
+      for _ = 1, 2 do put("u", 1, "Bo", PLACEHOLDER) end
+      assert.matches("old ones %(1, .*key .1.%)", mirror())
+      connector:snapshot { 1 }
+      put("u", 1, "Cy", PLACEHOLDER)
+      assert.equal("", mirror())
+    end)
+
+    it("warns of a large value of another type under a new key" .. suffix, function()
+      create { partitions = 3 }
+      put("c", 1, "Ana", '"{}"')
+      connector.fields[3] = Connector.field("bio", "string", "io.debezium.data.Json")
+      put("c", 9, "Bo", '"{}"')
+      connector:change_key(9, 8, "Bo", PLACEHOLDER)
+      for id = 1, 4 do connector:change_key(id, id + 1, "Ana", PLACEHOLDER) end
+      assert.matches("old ones %(1, .*key .5.%)", mirror())
+      put("u", 5, "Ana", '"[]"')
+      assert.equal("", mirror())
+    end)
+  end
+
+  it("names a rename as a reason why a large value is missing", function()
+    create {}
+    connector.is_bare = true
+    connector:send(connector:key(1), connector:value("c", '{"id":1,"name":"Ana","cv":"long"}'))
+    connector:put("u", 1, "Bo", PLACEHOLDER)
+    assert.error_matches(mirror, "'bio'.*renamed")
+  end)
+
   it("does not scan its target again once a warning is resolved", function()
     create {}
     connector:snapshot { 1, 2 }

@@ -44,6 +44,7 @@ local REPARTITIONED = "topic '%s' of the target has gained partitions, so its ro
 ---@field ms number the time of the change
 ---@field key string
 ---@field parts? sediment.changelog.key
+---@field filled_from? sediment.mirror.version the row whose values replaced its placeholders
 
 ---@class sediment.mirror.rows
 ---@field session sediment.mirror.session

@@ -11,8 +11,8 @@ local OLD_KEY, NEW_KEY, EMPTY_ROW = "__debezium.oldkey", "__debezium.newkey", Wr
 local MAX_MOVED_BYTES, FRESH_MS, MAX_WAIT_MS = 16 * 1024 * 1024, 60000, 10000
 local MAX_SKIPPED_BYTES = 900
 local UNAVAILABLE = "the column '%s' has Debezium's placeholder for an unchanged value, and no "
-  .. "earlier row is known to have it. In PostgreSQL, set REPLICA IDENTITY FULL and take a new "
-  .. "snapshot, and pass this event with --dead-letter"
+  .. "earlier row is known to have it, as when the column was renamed. In PostgreSQL, set "
+  .. "REPLICA IDENTITY FULL and take a new snapshot, and pass this event with --dead-letter"
 local FORGOTTEN = "more than 100 rows have had dead letters, so their unchanged large values may "
   .. "be outdated; take a new snapshot into a new target"
 
@@ -82,9 +82,9 @@ local function may_be_outdated(self, event, key, version)
   return not reader.digest_at(log, p --[[@as integer]], offset --[[@as integer]], false)
 end
 
-local function usable_row(self, event, key, version)
-  if may_be_outdated(self, event, key, version) then return EMPTY_ROW end
-  return version.row
+local function usable_version(self, event, key, version)
+  if may_be_outdated(self, event, key, version) then return { row = EMPTY_ROW } end
+  return version
 end
 
 -- ---- waiting for other partitions ----
@@ -146,8 +146,8 @@ function LargeValues:before_deletion(event)
   if not current or position.is_repeated(event.position, current.position) then return nil end
 
   if self.moved_bytes > MAX_MOVED_BYTES then self.moved, self.moved_bytes = {}, 0 end
-  local row = usable_row(self, event, event.key, current)
-  self.moved[event.key] = { row = row, position = event.position }
+  local usable = usable_version(self, event, event.key, current)
+  self.moved[event.key] = { row = usable.row, position = event.position, layout = usable.layout }
   self.moved_bytes = self.moved_bytes + #current.row + #event.key + #event.position
 end
 
@@ -173,7 +173,7 @@ function LargeValues:before_insertion(event)
 end
 
 -- ---- finding the previous row ----
--- These return the row, or nil and what `fill` returns.
+-- These return its version, or nil and what `fill` returns.
 
 local function is_later(version, event)
   if not (version and version.position) then return false end
@@ -198,7 +198,7 @@ local function find_under_same_key(self, event, current)
   end
   if current then
     if may_be_outdated(self, event, event.key, current) then return nil end
-    return current.row
+    return current
   end
   -- The event may be repeated, for a row that was deleted later.
   local versions = self.rows.writer:history(event.key)
@@ -216,20 +216,20 @@ end
 
 local function find_under_old_key(self, event, old_key, current)
   local moved = self.moved[old_key]
-  if is_of_same_change(moved, event) then return moved.row end
+  if is_of_same_change(moved, event) then return moved end
   local needed = prepare_search(self, event)
   if needed then return nil, needed end
 
   local versions = self.rows.writer:history(old_key)
   local before_move = version_before_move(versions, event)
-  if before_move then return usable_row(self, event, old_key, before_move) end
+  if before_move then return usable_version(self, event, old_key, before_move) end
   if may_yet_arrive(self, event) then return nil, "wait" end
 
   -- The deletion of the old key has not arrived.
-  if is_of_same_change(current, event) then return current.row end
+  if is_of_same_change(current, event) then return current end
   local last = versions[#versions]
   if not (last and last.row) or is_later(last, event) then return nil end
-  return usable_row(self, event, old_key, last)
+  return usable_version(self, event, old_key, last)
 end
 
 local function find_previous_row(self, event)
@@ -253,8 +253,9 @@ function LargeValues:fill(event)
   if needed then return needed end
 
   local change, skipped = event.change, self.session.progress.skipped
-  local row, missing_column = self.rows.reader.placeholders:replace(change.row, previous)
-  change.row = row
+  local placeholders = self.rows.reader.placeholders
+  local row, missing_column = placeholders:replace(change.row, previous and previous.row)
+  change.row, event.filled_from = row, previous
   if skipped and skipped:find "^%*" then self.session.warn("letters", FORGOTTEN) end
   if missing_column then text.reject(UNAVAILABLE, missing_column) end
 end

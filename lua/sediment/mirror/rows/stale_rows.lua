@@ -12,6 +12,7 @@ local table_info = require "sediment.mirror.rows.table_info"
 local PAUSE_MS, LONGEST_PAUSE_MS = 10000, 86400000
 local MAX_KEYS = 100000
 local BEFORE_SESSION = -1 -- as the offset that has added a key
+local INHERITED = "?" -- follows the layout of a row that took a large value from another layout
 local REREAD = "a snapshot has read rows again, but it is incremental or flattened and does not "
   .. "mark its end, so rows that were deleted while the connector was down may remain. To find "
   .. "them, take an initial or blocking snapshot; for flattened rows, take it into a new topic and "
@@ -19,7 +20,8 @@ local REREAD = "a snapshot has read rows again, but it is incremental or flatten
 -- By the field of table_info.lua that asks for a scan.
 local WARNINGS = {
   altered = "the table's columns have changed, and some rows still have the old ones (%d, such as "
-    .. "the key %s). To update them, let the connector take a new snapshot",
+    .. "the key %s) or a large value from those. To update them, let the connector take a new "
+    .. "snapshot",
   unlisted = "a new snapshot lacks some older rows (%d, such as the key %s). Unless it had a "
     .. "filter, the database has deleted them: delete the source's topic and take another snapshot",
 }
@@ -134,6 +136,11 @@ function StaleRows:note(event)
   note_snapshot(self, event, info)
   note_reread(self, event, info)
   note_defaults(self.session, change, layout, info)
+  -- A migration may have replaced the column. The suffix also passes to the row's next versions.
+  if event.filled_from and (event.filled_from.layout or info.first) ~= layout then
+    if not info.altered then request_scan(self, "altered") end
+    return layout .. INHERITED
+  end
   if layout == info.first then return nil end
   return layout
 end
@@ -157,6 +164,7 @@ local function scan(self, info)
     layouts[key] = layout or info.first
     if position.compare(at, newest or at) >= 0 then newest, current_layout = at, layouts[key] end
   end)
+  current_layout = current_layout and current_layout:match("^[^" .. INHERITED .. "]*")
   for key, layout in pairs(layouts) do
     if layout == current_layout then layouts[key] = nil end
   end

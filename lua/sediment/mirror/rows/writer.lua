@@ -15,6 +15,7 @@ local LAYOUT_HEADER = "sediment.columns"
 ---@class sediment.mirror.version
 ---@field row string|false false for a deletion
 ---@field position? string
+---@field layout? string see StaleRows:note
 
 ---@class sediment.mirror.row_writer
 ---@field session sediment.mirror.session
@@ -56,7 +57,7 @@ function Writer:put(key, row, at, ms, layout, is_expiry)
   if is_expiry then table.insert(headers, 1, { expired.NAME }) end
   local record = { key = key, value = row, timestamp = math.max(1, ms), headers = headers }
   self.session.chunk:add(target.name, partition_of(self, key), record)
-  self.pending[key] = { row = row or false, position = at }
+  self.pending[key] = { row = row or false, position = at, layout = layout }
 end
 
 --- Call when the chunk is cleared.
@@ -103,6 +104,7 @@ local function get_from_table(self, key)
   local version, offset = { row = record.value }, record.offset
   for _, _, _, _, headers in target.log:records(record.partition, offset, offset + 1) do
     version.position = last_header(headers, position.HEADER)
+    version.layout = last_header(headers, LAYOUT_HEADER)
     if not target:is_ours(headers) then version.row = Writer.EMPTY_ROW end
   end
   return version
@@ -110,9 +112,9 @@ end
 
 local function load_rows(self)
   local rows = {}
-  self:scan(function(key, row, at, is_ours)
+  self:scan(function(key, row, at, is_ours, layout)
     if row then
-      rows[key] = { row = is_ours and row or Writer.EMPTY_ROW, position = at }
+      rows[key] = { row = is_ours and row or Writer.EMPTY_ROW, position = at, layout = layout }
     else
       rows[key] = nil
     end
@@ -136,8 +138,9 @@ end
 ---@return sediment.mirror.version[]
 function Writer:history(key)
   local versions = {}
-  scan_partition(self, partition_of(self, key), function(its_key, row, at, is_ours)
-    if its_key == key and is_ours then table.insert(versions, { row = row, position = at }) end
+  scan_partition(self, partition_of(self, key), function(its_key, row, at, is_ours, layout)
+    if its_key ~= key or not is_ours then return end
+    table.insert(versions, { row = row, position = at, layout = layout })
   end)
   return versions
 end
