@@ -53,6 +53,27 @@ describe("produce --changelog", function()
     assert.not_matches("warning", loads { ["2"] = row(2, "Bo", '"long"') })
   end)
 
+  it("warns of a large value from a row that an earlier load stored with other columns", function()
+    connector.is_bare = true
+    connector:put("c", 1, "Ana", '"old","bio2":"new"')
+    connector:put("c", 2, "Bo", '"new"')
+    produce()
+    connector.records = {}
+    connector:put("u", 2, "Cy", Connector.PLACEHOLDER)
+    assert.not_matches("warning", (produce()))
+    connector:put("u", 1, "Cy", Connector.PLACEHOLDER)
+    assert.matches("large value may be that of an old column", (produce()))
+  end)
+
+  it("warns of a large value from before a change of its type, also with --value", function()
+    connector:put("c", 1, "Ana", '"{ }"')
+    connector.fields[3] = Connector.field("bio", "string", "io.debezium.data.Json")
+    connector:put("u", 1, "Bo", Connector.PLACEHOLDER)
+    assert.matches("an old column", (produce()))
+    assert.matches("an old column", (produce("--value", "bio")))
+    assert.not_matches("an old column", (produce("--value", "name")))
+  end)
+
   it("replaces a custom placeholder, and names it if it cannot", function()
     connector:put("c", 1, "Ana", '"long"')
     connector:put("u", 1, "Bo", '"100%"')
@@ -186,7 +207,7 @@ describe("produce --changelog", function()
     connector.records = {}
     connector.fields[4] = '{"type":"int32","optional":true,"default":0,"field":"age"}'
     connector:put("u", 1, "Bo", 'null,"age":0')
-    assert.matches("columns have changed.*'age' has its default", (produce()))
+    assert.matches("columns have changed.*'age' has its default.*ExtractNew", (produce()))
   end)
 
   it("warns if partitions were added among more keys than it remembers", function()

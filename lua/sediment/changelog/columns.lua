@@ -7,7 +7,8 @@ local columns = {}
 
 columns.DEFAULTED = "the nullable column '%s' has its default value, which Kafka Connect also "
   .. "sends for NULL unless the converter has replace.null.with.default=false (JSON) or "
-  .. "ignore.default.for.nullables=true (Confluent's Avro)"
+  .. "ignore.default.for.nullables=true (Confluent's Avro). ExtractNewRecordState also needs its "
+  .. "own replace.null.with.default=false"
 
 local described = setmetatable({}, { __mode = "k" })
 local last_names, last_layout

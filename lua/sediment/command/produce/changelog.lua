@@ -10,6 +10,7 @@ local errors = require "sediment.base.errors"
 local fields = require "sediment.command.produce.fields"
 local formats = require "sediment.command.formats"
 local keys = require "sediment.changelog.keys"
+local layout_of = require("sediment.changelog.columns").layout
 local members = require "sediment.command.produce.json_members"
 local position = require "sediment.changelog.position"
 local registry = require "sediment.registry"
@@ -19,6 +20,8 @@ local UNCONVERTED = "the columns %s are stored as Debezium encodes them, such as
   .. "base64; pass --types logical to convert them, or --types raw"
 local UNMATCHED = "a tombstone's key lacks the columns of --key, so its row is not deleted; "
   .. "omit --key"
+local INHERITED = "the table's columns have changed, so an unchanged large value may be that of an "
+  .. "old column; load a new snapshot"
 local OUTDATED = "note: the dump lacks some offsets, and a placeholder was filled from an earlier "
   .. "load; that value is outdated if no load has had those events"
 
@@ -37,6 +40,8 @@ local OUTDATED = "note: the dump lacks some offsets, and a placeholder was fille
 ---@field has_gap? boolean in those, as after compaction
 ---@field has_noted? boolean that a value may be outdated
 ---@field has_events? boolean rather than flattened rows, so a tombstone follows a deletion
+---@field layout? string of the first row
+---@field is_altered? boolean a later row has had another
 ---@field count integer of changes
 ---@field table? string
 ---@field is_mixed? boolean
@@ -166,6 +171,19 @@ local function stored_row(load, key)
   return formats.value_text(value_format, load.rows:get(sink.encode_key(key)), 0, 0)
 end
 
+local function note_layout(load, change)
+  -- The audit has computed it, except with --value.
+  local layout = load.audit.layout or layout_of(change.row, change.plan)
+  load.layout = load.layout or layout
+  load.is_altered = load.is_altered or layout ~= load.layout
+end
+
+-- Of a row from an earlier load, only the names of the columns are known.
+local function may_have_old_columns(load, row, change)
+  if not (row and core.json_object(row)) then return false end
+  return load.is_altered or layout_of(row) ~= layout_of(change.row)
+end
+
 local function fill_placeholders(load, change, key, at, was_loaded)
   local moved = change.op == '"c"' and load.moved
   local row = moved and position.is_same_change(moved.position, at) and moved.row
@@ -174,6 +192,7 @@ local function fill_placeholders(load, change, key, at, was_loaded)
   if column then -- The earlier value is that column alone.
     local raw = members.field(load.sink, column, members.split(change.row))
     change.value = placeholders.forms[raw] and not placeholders.forms[text.quote(row or "")] and row
+    if change.value and load.is_altered then load.sink:warn(INHERITED) end
     if change.value or not placeholders.forms[raw] then return end
     row = ""
   elseif row and load.has_gap and not (was_loaded or load.has_noted) then
@@ -182,7 +201,10 @@ local function fill_placeholders(load, change, key, at, was_loaded)
   end
   local missing
   change.row, missing = placeholders:replace(change.row, row)
-  if not missing then return end
+  if not missing then
+    if may_have_old_columns(load, row, change) then load.sink:warn(INHERITED) end
+    return
+  end
   local warning = "the row has the placeholder %s instead of an unchanged value of '%s'; %s"
   load.sink:warn(warning, placeholders.setting, missing,
     "in PostgreSQL, set REPLICA IDENTITY FULL")
@@ -233,6 +255,7 @@ local function apply_to_row(load, change)
   end
   warn_if_key_is_taken(load, change, key, at, previous)
   local old_key = old_key_of(load, change, parts) or sent_key ~= key and sent_key or nil
+  note_layout(load, change)
   if change.has_placeholders then
     fill_placeholders(load, change, old_key or key, at, previous ~= nil)
   end
