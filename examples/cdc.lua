@@ -1,162 +1,113 @@
--- Change data capture: the change events of a database table, as Debezium writes them, become that table again, with an index.
+-- Change data capture: a row mirror turns Debezium's events into a table, which gets an index.
 --     lua examples/cdc.lua STORE [EVENTS [LINES]]
 --
--- EVENTS is what a connector sends, a line an event: {"key": {...}, "value": {before, after, op, source} or null}; see data/customers.md.
--- Run it again and it goes on: what it has had already is recognised. With LINES it stops after so many, as if it had been killed there.
--- Decimals and dates stay as Debezium encodes them; `sediment copy --changelog debezium` converts them.
--- Needs lua-cjson (Debian: lua-cjson; LuaRocks: lua-cjson).
+-- EVENTS has one {"key": ..., "value": ...} per line; see data/customers.md. With LINES, it stops
+-- after that many. A later run skips the events that it has had. Needs lua-cjson.
+local cjson = require "cjson.safe"
 local sediment = require "sediment"
-local cjson = require "cjson"
-cjson.decode_invalid_numbers(false)       -- NaN and Infinity could not be encoded again.
+cjson.decode_invalid_numbers(false)
 
-local path = arg[1]
-local events = arg[2] or arg[0]:gsub("[^/]*$", "") .. "data/customers.ndjson"
-local lines = tonumber(arg[3]) or math.huge
-if not path then
+local path = arg[2] or arg[0]:gsub("[^/]*$", "") .. "data/customers.ndjson"
+if not arg[1] then
   io.stderr:write "usage: lua examples/cdc.lua STORE [EVENTS [LINES]]\n"
   os.exit(2)
 end
+local store = assert(sediment.open(arg[1]))
 
-local store = assert(sediment.open(path))
-local topic = assert(store:topic("customers", { cleanup_policy = "compact", delete_retention_ms = "7d" }))
-
--- The row that an event leaves: none, for an update without one and for a deletion. Columns that a row does not have yet read as nil.
-local function row_of(value)
-  local row = cjson.decode(value).after
-  if type(row) ~= "table" then return nil end
-  for column, cell in pairs(row) do
-    if cell == cjson.null then row[column] = nil end
-  end
-  return row
-end
-
-local customers = assert(store:table("customers", {
-  decode = row_of,
-  index = { by_country = function(row) return row.country end },
-  snapshot = true, schema = "customers 1",
-}))
-
--- A connector that restarts sends some events again. PostgreSQL's log sequence numbers (LSNs) ascend
--- only within one row, so each record has its LSN in a header, and each key is checked by itself.
-local lsns, is_from_snapshot, deleted = {}, {}, {}
-for _, key, _, _, headers in topic:records() do
-  local named = {}
-  for _, header in ipairs(headers) do named[header[1]] = header[2] end
-  lsns[key], is_from_snapshot[key] = tonumber(named.lsn), named.snapshot ~= nil
-  if named.deleted then deleted = { lsn = lsns[key], row = cjson.decode(named.deleted) } end
-end
-
-local function stop(message)
+local function check(result, message)
+  if result then return result end
   io.stderr:write(message, "\n")
-  customers:close()
   store:close()
   os.exit(1)
 end
 
-local function field(object, name) return type(object) == "table" and object[name] or nil end
+-- 1. Append the file to a topic. With a real connector, skip this and mirror from its cluster.
 
--- Kafka Connect wraps keys and values in a payload unless schemas.enable is false.
-local function unwrap(object) return field(object, "payload") or object end
-
--- lua-cjson keeps 14 digits, so longer numbers, such as bigint ids, become strings.
-local function quote_long_numbers(json)
-  local function quote(number)
-    return number:find "^%-?%d" and #number > 14 and '"' .. number .. '"' or nil
-  end
-  json = json:gsub("\\.", { ['\\"'] = "\\u0022", ["\\\\"] = "\\u005c" })
-  return (json:gsub('([^"]*)("?[^"]*"?)', function(outside, text)
-    return outside:gsub("[%w.+-]+", quote) .. text
-  end))
-end
-
--- Returns the key, the change and its LSN. A tombstone has only a key, and a truncation has none.
-local function parse(line, where)
-  local ok, event = pcall(cjson.decode, line)
-  if not ok then stop(where .. ": expected one JSON object per line in UTF-8: " .. event) end
-  event = cjson.decode(quote_long_numbers(line))
-  local id, change = field(unwrap(field(event, "key")), "id"), unwrap(field(event, "value"))
-  if type(id) == "number" and id % 1 == 0 then id = ("%.0f"):format(id) end
-  if type(id) ~= "string" and field(change, "op") ~= "t" then stop(where .. ": key.id must be a string or an integer") end
-  if change == cjson.null then return id end
-  local lsn = tonumber(field(field(change, "source"), "lsn") or "")
-  if not lsn or lsn % 1 ~= 0 then stop(where .. ": value must be null or have an integer source.lsn") end
-  if change.op ~= "d" and change.after ~= cjson.null and type(change.after) ~= "table" then
-    stop(where .. ": value.after must be an object or null")
-  end
-  return id, change, lsn
-end
-
-local function write(key, change, lsn)
-  lsns[key], is_from_snapshot[key] = lsn, field(change, "op") == "r"
-  local options = { headers = { lsn = lsn, snapshot = is_from_snapshot[key] and "true" or nil } }
-  -- The next run needs the deleted row if this one stops within a change of the primary key.
-  if deleted.lsn == lsn and deleted.row and field(change, "op") ~= "c" then options.headers.deleted = cjson.encode(deleted.row) end
-  if change then assert(customers:put(key, cjson.encode(change), options)) else assert(customers:delete(key, options)) end
-  return true
-end
-
--- An update leaves out large values that it does not change. A change of the primary key is a
--- deletion and an insertion with the same LSN, so the deleted row has them then.
-local PLACEHOLDERS = { __debezium_unavailable_value = true, ["X19kZWJleml1bV91bmF2YWlsYWJsZV92YWx1ZQ=="] = true }
-
-local function complete(key, change, lsn, where)
-  local old = deleted.lsn == lsn and deleted.row or customers:get(key) or {}
-  for column, cell in pairs(type(change.after) == "table" and change.after or {}) do
-    if PLACEHOLDERS[cell] then
-      change.after[column] = old[column] or stop(where .. ": no earlier value of " .. column .. "; set REPLICA IDENTITY FULL")
-    end
+-- Returns the text of a member that is an object. Encoding it again would round its numbers.
+local function member(json, name)
+  local masked = json:gsub("\\.", "__"):gsub('%b""', function(s) return s:gsub("[{}]", "_") end)
+  for found, from, to in masked:gmatch '"([^"]*)"%s*:%s*()%b{}()' do
+    if found == name then return json:sub(from, to - 1) end
   end
 end
 
-local function truncate(lsn)
-  local is_new = false
-  for key, its_lsn in pairs(lsns) do
-    if its_lsn < lsn and customers:get(key) then is_new = write(key, nil, lsn) end
-  end
-  return is_new
+local function field(object, name)
+  if type(object) ~= "table" or object[name] == cjson.null then return nil end
+  return object[name]
 end
 
-local was_new = {}                        -- by key: whether the deletion before a tombstone was
+local function payload(object) return field(object, "payload") or object end
 
--- Returns whether the event was new.
-local function apply(where, key, change, lsn)
-  if not change then
-    -- Compaction can leave a tombstone without its deletion, and so without an LSN.
-    local is_new = was_new[key]
-    was_new[key] = nil
-    return is_new ~= false and write(key, nil, is_new and lsns[key] or 0)
-  end
-  if change.op == "t" then return truncate(lsn) end
-  -- A transaction that commits after the snapshot may have begun before it, with a lower LSN.
-  local is_new = lsn > (lsns[key] or -1) or is_from_snapshot[key] and change.op ~= "r"
-  if change.op == "d" then was_new[key] = is_new else was_new[key] = nil end
-  if change.op == "d" and is_new then deleted = { lsn = lsn, row = customers:get(key) } end
-  if is_new then complete(key, change, lsn, where) end
-  return is_new and write(key, change, lsn)
+local events, seen, last = assert(store:topic("customer_events", { retention_ms = -1 })), {}, {}
+
+-- Notes an event as `last`. A connector that restarts repeats events with the same LSN.
+local function note(key, value)
+  local change = payload(cjson.decode(value or "null"))
+  local op, lsn = field(change, "op"), tonumber(field(field(change, "source"), "lsn") or "")
+  local id = lsn and ("%s %.0f"):format(op, lsn) or value or ""
+  -- A change of the primary key is a deletion and an insertion with one LSN.
+  local old_key = op == "c" and last.op == "d" and lsn and lsn == last.lsn and last.key or nil
+  seen[key] = value and seen[key] or {}
+  last = { key = key, op = op, lsn = lsn, old_key = old_key, is_new = not seen[key][id] }
+  seen[key][id] = true
+end
+for _, key, value in events:records() do note(key or "", value) end
+
+-- Returns whether the event is new.
+local function append(line, where)
+  local event = check(cjson.decode(line), where .. "expected one JSON object per line in UTF-8")
+  local change = payload(field(event, "value"))
+  local key, value, op = member(line, "key"), member(line, "value"), field(change, "op")
+  check(field(payload(field(event, "key")), "id") or op == "t", where .. "key.id must be set")
+  check(event.value == cjson.null or op, where .. "value must be null or a change event")
+  local has_row = type(field(change, "after")) == "table"
+  check(has_row or not value or op == "d" or op == "t", where .. "value.after must be an object")
+  if not value and last.op == "d" and last.key == key then return last.is_new end
+  note(key or "", value)
+  if not last.is_new then return false end
+  return check(events:append(key, value, { headers = { ["__debezium.oldkey"] = last.old_key } }))
 end
 
-local applied, known = 0, 0
-local file, message = io.open(events, "rb")
-if not file then stop(message) end
-local read = 0
-for line in file:lines() do
-  read = read + 1
-  if read > lines then break end
-  local text = line:gsub("^\239\187\191", "")   -- byte order mark
-  local where = events .. ":" .. read
+local number, count, applied = 0, 0, 0
+for line in check(io.open(path, "rb")):lines() do
+  number = number + 1
+  if number > (tonumber(arg[3]) or math.huge) then break end
+  local text = line:gsub("^\239\187\191", "") -- byte order mark
   if text:find "%S" then
-    if apply(where, parse(text, where)) then applied = applied + 1 else known = known + 1 end
+    count = count + 1
+    if append(text, ("%s:%d: "):format(path, number)) then applied = applied + 1 end
   end
 end
-file:close()
+print(("%d events: %d applied, %d known already"):format(count, applied, count - applied))
 
-print(("%d events: %d applied, %d known already"):format(applied + known, applied, known))
-print(("%d customers, %d of them in Portugal:"):format(customers:count(), customers:count("by_country", "PT")))
+-- 2. Turn the events into rows, as `sediment copy --changelog debezium` does (docs/changelogs.md).
+
+local mirror = check(sediment.mirror {
+  source = store, topic = "customer_events", target = store, target_topic = "customers",
+  changelog = "debezium", source_id = "cdc", -- With an id, the target may have other records.
+})
+check(mirror:wait())
+mirror:close()
+
+-- 3. Look rows up by country.
+
+local customers = assert(store:table("customers", {
+  decode = function(value)
+    local row = assert(cjson.decode(value))
+    -- Earlier versions of this example stored the whole event.
+    if row.op and field(row.source, "lsn") then row = field(row, "after") end
+    return row
+  end,
+  index = { by_country = function(row) return field(row, "country") end },
+  snapshot = true, schema = "customers 2",
+}))
 local found = {}
-for id, row in customers:lookup("by_country", "PT") do found[#found + 1] = ("%s  %s  %s"):format(id, row.name or "-", row.email or "-") end
+for id, row in customers:lookup("by_country", "PT") do
+  local name, email = field(row, "name") or "-", field(row, "email") or "-"
+  found[#found + 1] = ("  %s  %s  %s\n"):format(id, name, email)
+end
 table.sort(found)
-for _, text in ipairs(found) do print("  " .. text) end
-local stats = customers:stats()
-print("table from the " .. stats.origin .. (stats.note and " (" .. stats.note .. ")" or ""))
+print(("%d customers, %d of them in Portugal:"):format(customers:count(), #found))
+print(table.concat(found) .. "table from the " .. customers:stats().origin)
 assert(customers:close())
 assert(store:close())

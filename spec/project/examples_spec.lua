@@ -93,6 +93,23 @@ describe("an example", function()
     assert.equal(third:gsub(".-\n", "", 1):gsub("from the %w+", ""), (fresh:gsub(".-\n", "", 1):gsub("from the %w+", "")))
   end)
 
+  it("cdc.lua stores each row as it came", function()
+    local row = [[{"id":1,"big":1523456789012345679,"tags":[],"key":{"value":"}\"\\"},"n":1.50}]]
+    local file = assert(io.open(directory .. "/events", "w"))
+    file:write('{"value": {"op":"c","after":', row, ',"source":{"lsn":1}}, "key": {"id":1}}')
+    file:close()
+    run(scripts.root .. "/examples/cdc.lua", "store", "events")
+    says(scripts.sediment(directory, "get", "customers", "1", "--store", "store"), row)
+  end)
+
+  it("cdc.lua continues in a store that has whole events as its rows", function()
+    local store = assert(require("sediment").open(directory .. "/store"))
+    local topic = assert(store:topic("customers", { cleanup_policy = "compact" }))
+    assert(topic:append("1", '{"op":"c","after":{"name":"Eva","country":"PT"},"source":{"lsn":1}}'))
+    store:close()
+    says(run(scripts.root .. "/examples/cdc.lua", "store"), "8 customers", "  1  Eva  -")
+  end)
+
   it("cdc.lua applies real PostgreSQL streams, wherever it is restarted", function()
     local lines, big = {}, "9007199254740993"
     local function event(id, op, lsn, name)
