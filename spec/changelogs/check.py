@@ -3,6 +3,7 @@
 import collections, json, os, random, re, subprocess, sys, time, urllib.request
 import columns as c
 from databases import MariaDB, Postgres, Table
+from omissions import MIRRORED, OMITTED
 
 ROOT = os.path.abspath(os.path.dirname(__file__) + "/../..")
 SEDIMENT = ROOT + "/bin/sediment"
@@ -117,9 +118,7 @@ def check_example(customers):
     output(*command, "100")
     output(*command)
     output(*command)
-    found = {key: event["after"] for key, event in dump("customers", "cdc").items()}
-    return compare("cdc.lua", customers.select(), found,
-                   lambda name, cell: int(cell) if name == "id" else cell)
+    return compare("cdc.lua", customers.select(), dump("customers", "cdc"))
 
 
 def check_join(customers, orders):
@@ -140,14 +139,23 @@ def change(tables, count, counts, may_truncate=True):
         database.run("\n".join(c.R.choice(own).change(counts, may_truncate) for _ in range(count)))
 
 
+def configure(database, settings):
+    connect("PUT", database.prefix + "/config", {
+        "database.hostname": "127.0.0.1", "database.port": database.port,
+        "topic.prefix": database.prefix, **settings, **database.connector()})
+
+
+def delete_connectors():
+    for name in connect("GET", ""):
+        connect("DELETE", name)
+
+
 def start_connector(database, tables, marks):
     """The settings are the defaults, except that truncations are sent."""
     database.create()
     database.run("".join(table.create() for table in [*tables, marks]) + marks.insert(("1",)))
     change(tables, 200, collections.Counter(), False)
-    connect("PUT", database.prefix + "/config", {
-        "database.hostname": "127.0.0.1", "database.port": database.port,
-        "topic.prefix": database.prefix, "skipped.operations": "none", **database.connector()})
+    configure(database, {"skipped.operations": "none"})
 
 
 def mark(marks, key):
@@ -171,6 +179,65 @@ def change_and_kill(tables, mirrors):
         mirror.start("--follow")
         counts["kills"] += 1
     print(f"seed {seed}:", ", ".join(f"{count} {kind}" for kind, count in sorted(counts.items())))
+
+
+def manual_settings():
+    """Returns the settings of each block in the manual, without those of its own servers."""
+    with open(ROOT + "/docs/changelogs.md") as page:
+        blocks = re.findall(r"```properties\n(.*?)```", page.read(), re.S)
+    return [dict(line.split("=") for line in block.split()
+                 if not re.match(r"name|connector|database|topic", line)) for block in blocks]
+
+
+def offsets(table):
+    command = ["kcat", "-Cqe", "-b", BROKER, "-t", table.topic, "-X", "fetch.wait.max.ms=10",
+               "-f", "%p:%o\n"]
+    result = subprocess.run(command, capture_output=True, text=True)
+    if result.returncode and "Unknown topic" not in result.stderr:
+        sys.exit(result.stderr)
+    return set(result.stdout.split())
+
+
+def is_mirrored(table):
+    sediment("copy", "-q", "--changelog", "debezium", CLUSTER, table.topic, "rows")
+    return table.select() == {key: {name: row[name] for name in table.all}
+                              for key, row in dump(table.topic, "rows").items()}
+
+
+def check_omissions():
+    safe, flat = manual_settings()
+    settings = {"default": {}, "pg": safe, "flat": {**safe, **flat}, "my": safe}
+    databases = {name: Postgres(f"{RUN}_{name}", port + 2) for name in ("default", "pg", "flat")}
+    databases["my"] = MariaDB(RUN + "_my", port + 3)
+    tables = {case: Table(databases[case.connector], f"{case.connector}_{i}", c.ID,
+                          {"n": c.POSTGRES["c_int4"]}) for i, case in enumerate(OMITTED + MIRRORED)}
+    marks = [Table(database, name + "_marks", c.ID, {}) for name, database in databases.items()]
+    for case, table in tables.items():
+        table.database.run(case.setup.replace("@", table.name))
+    for table in marks:
+        table.database.run(table.create() + table.insert(("1",)))
+    try:
+        for name, database in databases.items():
+            configure(database, {**settings[name], "publication.name": database.prefix,
+                                 "table.include.list": f"{database.SCHEMA}.{name}_.*"})
+        for table in marks:
+            await_row(table, "1")
+        mark(marks, "2")
+        before = {case: (table.select(), offsets(table)) for case, table in tables.items()}
+        for case, table in tables.items():
+            table.database.run(case.change.replace("@", table.name) + ";")
+        mark(marks, LAST_ID)
+    finally:
+        delete_connectors()
+    wrong = []
+    for case, table in tables.items():
+        rows, sent = before[case]
+        is_right = offsets(table) == sent if case in OMITTED else is_mirrored(table)
+        if not is_right or table.select() == rows:
+            wrong.append(f"  {table.topic}: {case.change}")
+    print(f"manual: {len(OMITTED)} changes without events, {len(MIRRORED)} with, "
+          f"{len(wrong)} differ", *wrong, sep="\n")
+    return not wrong
 
 
 def main():
@@ -198,9 +265,9 @@ def main():
     finally:
         for mirror in mirrors:
             mirror.kill()
-        for name in connect("GET", ""):
-            connect("DELETE", name)
+        delete_connectors()
     results = [*map(check_mirror, mirrors), check_example(customers), check_join(customers, orders)]
+    results.append(check_omissions())
     sys.exit(0 if all(results) else 1)
 
 
