@@ -54,6 +54,12 @@ describe("a Protobuf value", function()
     end)
   end
 
+  it("keeps the presence of an optional field that has no oneof", function()
+    local item = codec("proto3", message("M", { "int32 a 1 optional", "string b 2 optional" }))
+    assert.equal('{"a":0,"b":""}', item:json("\0" .. field(1, 0) .. field(2, "")))
+    assert.equal('{"a":0,"b":null}', item:connect_json("\0" .. field(1, 0)))
+  end)
+
   it("has the same form in Lua", function()
     assert.same({ u = "5", b = "/w==", list = { -1 }, map = { ["1"] = "B" } },
       proto3:decode("\0" .. field(3, 5) .. field(12, "\255") .. field(4, 1) .. pair(1, 1)))
@@ -125,6 +131,8 @@ describe("a Protobuf schema", function()
 
   for problem, descriptor in pairs {
     ["Missing is not defined"] = message("M", { "Missing a 1" }),
+    ["skip.known.types=false"] = message("M", { ".google.type.DayOfWeek a 1" }),
+    ["schemas --import"] = message("M", { "map<string,int32> a 1" }),
     ["b is defined twice"] = message("M", { "int32 a 1", "int32 b 1" }),
     ["number of the field"] = message("M", { "int32 a 0" }),
     ["map entry"] = message("M", {}, wire.entry("Pair", "double", "int32")),

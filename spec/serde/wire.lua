@@ -47,8 +47,8 @@ end
 
 local field = wire.field
 
---- A DescriptorProto. A field is "TYPE NAME NUMBER", which "repeated", "oneof" or "group" may
---- follow. `more` has further bytes of the descriptor.
+--- A DescriptorProto. A field is "TYPE NAME NUMBER", which "repeated", "oneof", "optional" or
+--- "group" may follow. `more` has further bytes of the descriptor.
 function wire.message(name, fields, more)
   local parts = { field(1, name) }
   for _, text in ipairs(fields) do
@@ -56,6 +56,7 @@ function wire.message(name, fields, more)
     parts[#parts + 1] = field(2, field(1, field_name) .. field(3, tonumber(number)) ..
       field(4, mode == "repeated" and 3 or 1) ..
       (TYPES[kind] and field(5, TYPES[kind]) or field(6, kind)) ..
+      (mode == "optional" and field(17, 1) or "") ..
       (mode == "oneof" and field(9, 0) or mode == "group" and field(5, 10) or ""))
   end
   return table.concat(parts) .. (more or "")

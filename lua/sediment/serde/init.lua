@@ -12,6 +12,8 @@ local serde = {}
 local TEXT_MAX, SCHEMAS_MAX = 4 * 1024 * 1024, 1000
 local AS_LUA, AS_JSON, AS_FULL_JSON = 0, 1, 2 -- See csrc/lua/serde/decoder.c.
 local TITLES = { AVRO = "Avro", PROTOBUF = "Protobuf", JSON = "JSON" }
+local IMPORT = "; if the registry's descriptor is incomplete, as Karapace's is for a map field, "
+  .. "save protoc's with `sediment schemas --import`"
 
 ---@class sediment.serde.schema
 ---@field type? "AVRO"|"PROTOBUF"|"JSON" "AVRO" by default, as in the registry
@@ -141,7 +143,8 @@ function serde.compile(schema)
   if ok then return result end
   local rejection = result --[[@as any]]
   if type(rejection) ~= "table" or not rejection.problem then error(rejection, 0) end
-  return nil, ("cannot use the %s schema: %s"):format(TITLES[kind], rejection.problem),
+  local remedy = kind == "PROTOBUF" and rejection.code == "invalid_record" and IMPORT or ""
+  return nil, ("cannot use the %s schema: %s%s"):format(TITLES[kind], rejection.problem, remedy),
     rejection.code
 end
 

@@ -10,6 +10,9 @@ local REPEATED, OPTIONAL, GROUP = 1, 2, 4 -- See csrc/serde/program.h.
 local LABEL_REPEATED, TYPE_GROUP, TYPE_MESSAGE, TYPE_ENUM = 3, 10, 11, 14
 local NUMBER_MAX = 2 ^ 29 - 1
 local NONE = {}
+local UNDEFINED = "the type %s is not defined"
+local NOT_REFERENCED = UNDEFINED .. "; set skip.known.types=false in the producer's serializer, so "
+  .. "that it registers its imports"
 
 -- By FieldDescriptorProto.Type.
 local SCALARS = {
@@ -116,7 +119,10 @@ local function type_of(c, source, scope)
   local given = source.type
   if SCALARS[given] then return { kind = SCALARS[given] } end
   local t = resolve(c, source.type_name or "", scope)
-  if not t then reject("the type %s is not defined", source.type_name or ("of " .. source.name)) end
+  if not t then
+    local name = source.type_name or ("of " .. source.name)
+    reject(name:find "^%.?google%." and NOT_REFERENCED or UNDEFINED, name)
+  end
   ---@cast t table
   local fits = given == TYPE_ENUM
   if is_message(t) then fits = given == TYPE_GROUP or given == TYPE_MESSAGE end
@@ -142,7 +148,7 @@ local function add_field(c, field)
     flags, oneof = REPEATED, nil
   elseif t.kind == "entry" then
     reject("the map %s is not repeated", name)
-  elseif oneof or is_message(t) or not field.is_proto3 then
+  elseif oneof or source.proto3_optional or is_message(t) or not field.is_proto3 then
     flags = OPTIONAL
   end
   local position = #owner.members + 1

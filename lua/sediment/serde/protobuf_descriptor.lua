@@ -14,7 +14,7 @@ local MESSAGES = {
     "6 Field[] extensions, 7 Options options",
   Options = "7 boolean map_entry",
   Field = "1 string name, 2 string extendee, 3 int number, 4 int label, 5 int type, " ..
-    "6 string type_name, 9 int oneof_index",
+    "6 string type_name, 9 int oneof_index, 17 boolean proto3_optional",
   Enum = "1 string name, 2 Symbol[] symbols",
   Symbol = "1 string name, 2 int number",
 }
