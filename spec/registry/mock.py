@@ -2,8 +2,8 @@
 
 DIR/routes.json maps a request target to {status, body, delay, repeat, login, errors}. It is read
 for each request, and DIR/requests lists the targets. The first requests for a target get the
-statuses in `errors`."""
-import base64, json, os, ssl, sys, threading, time
+statuses in `errors`. A subject that has no route is ignored, as in Karapace."""
+import base64, json, os, re, ssl, sys, threading, time
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 folder = sys.argv[1]
@@ -14,7 +14,9 @@ class Handler(BaseHTTPRequestHandler):
         with open(folder + "/requests", "a") as log:
             print(self.path, file=log)
         with open(folder + "/routes.json") as routes:
-            route = json.load(routes).get(self.path, {"status": 404, "body": "no such page"})
+            known = json.load(routes)
+        target = self.path if self.path in known else re.sub(r"[?&]subject=[^&]*$", "", self.path)
+        route = known.get(target, {"status": 404, "body": "no such page"})
         with open(folder + "/requests") as log:
             errors = route.get("errors", [])[log.read().split().count(self.path) - 1:]
         if errors:

@@ -112,7 +112,7 @@ describe("the schema registry", function()
     finally(function() rawset(io, "stderr", stderr) end)
     for _, step in ipairs { { 200, 0 }, { 404, 1 }, { 404, 1 }, { 200, 1 }, { 401, 2 } } do
       serve("/schemas/ids/1", { schema = A }, { status = step[1] })
-      schemas.trusted, schemas.offline_until = {}, 0 -- as after a minute
+      schemas.trusted, schemas.outage.until_ms = {}, 0 -- as after a minute
       assert(schemas:fetch(framed(1)))
       assert.equal(step[2], #logged)
     end
@@ -303,6 +303,148 @@ describe("the schema registry", function()
     assert.matches("differs", (select(2, import(path, cjson.encode { id = 1, schema = B }))))
     support.succeeded(import(second, (command("schemas", "--store", path, "--json"))))
     assert.equal('{"c":{"a":1}}', decoded(open(nil, second), framed(2)))
+  end)
+
+  it("names the remedy for a descriptor that Karapace cannot write", function()
+    local wire, path = require "serde.wire", support.path()
+    local function descriptor(kind)
+      local file = wire.file("proto3", { wire.message("M", { kind .. " a 1" }) })
+      return { id = 3, schemaType = "PROTOBUF", schema = file.text }
+    end
+    serve("/schemas/ids/3", { schemaType = "PROTOBUF", schema = "message M {}" })
+    serve("/schemas/ids/3?format=serialized", "", { status = 500 })
+    local _, message = open { url = url, timeout_ms = 1000 }:fetch(framed(3))
+    assert.matches("HTTP 500.*schemas %-%-import", message)
+    serve("/schemas/ids/3?format=serialized", descriptor "Missing")
+    assert(open({ url = url }, path):of("t", "value"):fetch(framed(3)))
+    disk.write(dir .. "/in", cjson.encode(descriptor "int32"))
+    support.succeeded(command("schemas", "--store", path, "--import=in", "--registry", url))
+    local schemas = open({ url = url }, path):of("t", "value")
+    assert(schemas:fetch(framed(3)))
+    assert.equal('{"a":1}', decoded(schemas, framed(3, "\0\8\1")))
+  end)
+
+  describe("with contexts", function()
+    local ORDERS, path = "/schemas/ids/1?subject=orders-value", nil
+    local PERSON, ORDER = '{"a":1}', '{"b":1}'
+
+    local function cat(store, topic, ...)
+      return command("cat", topic, "--store", store, "--value-format=registry", "--format=%s", ...)
+    end
+
+    local function read(...) return (support.succeeded(cat(...)):gsub("\n", "")) end
+
+    local function load(topic)
+      local store = support.open(path, { registry = { url = url, timeout_ms = 2000 } })
+      local rows, _, code = store:table(topic, { format = "registry" })
+      return rows and cjson.encode(rows:get "k") or code
+    end
+
+    local function import(lines)
+      disk.write(dir .. "/in", lines)
+      support.succeeded(command("schemas", "--store", path, "--import=in"))
+    end
+
+    local function create()
+      path = support.path()
+      local store = support.open(path)
+      for _, name in ipairs { "people", "orders" } do
+        assert(store:topic(name, {}):append("k", framed(1)))
+      end
+    end
+
+    before_each(function()
+      create()
+      serve(ORDERS, { schema = B, subject = ":.x:orders-value" })
+    end)
+
+    it("keeps them apart offline and in an export, even if responses name none", function()
+      serve(ORDERS, { schema = B })
+      for _ = 1, 2 do assert.same({ PERSON, ORDER }, { load "people", load "orders" }) end
+      local exported = command("schemas", "--store", path, "--json")
+      create()
+      import(exported)
+      assert.same({ PERSON, ORDER }, { read(path, "people"), read(path, "orders") })
+    end)
+
+    it("gives a consumer's keys and values their own schemas", function()
+      local store = support.open(nil, { registry = { url = url } })
+      assert(store:topic("orders", {}):append(framed(1), framed(1)))
+      local options = { topics = { "orders" }, key_format = "registry", format = "registry" }
+      assert.same({ b = 1 }, store:consumer(options):poll()[1].value)
+      assert.matches("subject=orders%-key", disk.read(dir .. "/requests"))
+    end)
+
+    it("does not silently use another topic's schema", function()
+      load "orders"
+      assert.matches("is not saved", (select(2, cat(path, "people"))))
+      create()
+      load "people"
+      assert.matches("warning: .* saved for people%-value", (select(2, cat(path, "orders"))))
+      serve(ORDERS, "", { status = 400 })
+      assert.equal("unavailable", load "orders")
+    end)
+
+    it("uses a schema without a subject until the registry has a better one", function()
+      assert(open({ url = url }, path):fetch(framed(1)))
+      assert.equal(ORDER, load "orders")
+      assert.same({ PERSON, ORDER }, { read(path, "people"), read(path, "orders") })
+      serve("/schemas/ids/1", "", { status = 400 })
+      assert.equal(PERSON, read(path, "people", "--registry", url))
+      serve("/schemas/ids/1", { schema = B })
+      assert.equal("exists", load "people")
+    end)
+
+    it("does not take a reused id for another context in a copy", function()
+      local target = support.path()
+      assert(open({ url = url }, target):fetch(framed(1)))
+      serve("/schemas/ids/1", { schema = B })
+      local _, stderr = command("copy", path, "people", target, "--registry", url)
+      assert.matches("reused", stderr)
+    end)
+
+    it("reads a topic whose subject has another name", function()
+      serve(ORDERS, { error_code = 40403 }, { status = 404 })
+      assert.equal(PERSON, load "orders")
+    end)
+
+    it("finds references in the context of their schema", function()
+      local top = { id = 1, subject = ":.x:orders-value", schema = record("C", "c", "A"),
+                    references = { REFERENCE } }
+      local base = { id = 2, subject = ":.x:a/b c", version = 2, schema = record("A", "x") }
+      serve(ORDERS, top)
+      serve("/subjects/%3A.x%3Aa%2Fb%20c/versions/2?deleted=true", base)
+      assert.equal('{"c":{"x":1}}', read(path, "orders", "--registry", url))
+      import(cjson.encode(top) .. "\n" .. cjson.encode(base) .. "\n"
+        .. cjson.encode { id = 1, subject = "a/b c", version = 2, schema = A })
+      assert.same({ PERSON, '{"c":{"x":1}}' }, { read(path, "people"), read(path, "orders") })
+    end)
+
+    for _, options in ipairs { {}, { "--source-id=a" }, { "--changelog=debezium" } } do
+      it("copies to a topic of another name " .. table.concat(options), function()
+        local target, unpack = support.path(), rawget(table, "unpack") or rawget(_G, "unpack")
+        load "people"
+        for from, to in pairs { people = "orders", orders = "new" } do
+          support.succeeded(
+            command("copy", path, from, target, to, "--registry", url, unpack(options)))
+        end
+        if options[1] == "--changelog=debezium" then
+          return assert.equal(ORDER .. "\n", (command("get", "new", "k", "--store", target)))
+        end
+        assert.same({ PERSON, ORDER }, { read(target, "orders"), read(target, "new") })
+        assert.equal(ORDER, read(target, "new", "--registry", url))
+      end)
+    end
+
+    it("loads a dump with the schemas of the topic that it names", function()
+      local value = require("serde.wire").base64(framed(1))
+      disk.write(dir .. "/in", cjson.encode { topic = "orders", partition = 0, offset = 0,
+                                              key = "k", value_base64 = value })
+      assert(support.open(path):topic("rows", { cleanup_policy = "compact" }))
+      support.succeeded(command("produce", "rows", "--store", path, "--changelog=debezium",
+        "--registry", url, "in"))
+      assert.equal(ORDER .. "\n", (command("get", "rows", "k", "--store", path)))
+    end)
   end)
 
   it("is carried by a mirror", function()

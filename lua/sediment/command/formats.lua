@@ -53,8 +53,8 @@ end
 ---@param on_gap? fun(problem: string) see format.new
 ---@return sediment.format?, sediment.format?
 function formats.open(store, given, on_gap)
-  return given.key_format and format.new("key", given.key_format, store),
-    given.value_format and format.new("value", given.value_format, store, on_gap)
+  return given.key_format and format.new("key", given.key_format, store, given.topic),
+    given.value_format and format.new("value", given.value_format, store, given.topic, on_gap)
 end
 
 local function text_of(part, of, bytes, p, offset)

@@ -52,6 +52,7 @@ local function read_bundles(path)
     local schema = bundle.parse(line)
     if schema and schema.id then
       list[#list + 1], lines[schema] = schema, number
+      if not schema.referenced[1] then bundle.qualify(schema, schema.subject) end
       if schema.subject and schema.version then by_version[bundle.key(schema)] = schema end
     elseif line:find "%S" then
       reject(number, 'a JSON object with "id" and "schema" expected')
@@ -66,11 +67,13 @@ local function read_bundles(path)
     if code == "invalid_record" then
       reject(lines[schema], ("schema %d: %s"):format(schema.id, problem))
     end
-    local first = by_id[schema.id] or schema
-    if not bundle.same(first, schema) then
-      reject(lines[schema], ("schema %d differs from line %d"):format(schema.id, lines[first]))
+    by_id[schema.id] = by_id[schema.id] or {}
+    for _, other in ipairs(by_id[schema.id]) do
+      if bundle.conflicts(schema, other) then
+        reject(lines[schema], ("schema %d differs from line %d"):format(schema.id, lines[other]))
+      end
     end
-    by_id[schema.id] = first
+    table.insert(by_id[schema.id], schema)
   end
   return list
 end
@@ -94,12 +97,12 @@ local function title(schema)
 end
 
 local function show(known, as_json)
-  local rows = { { "id", "type", "name", "references", "registry", "for" } }
+  local rows = { { "id", "type", "name", "references", "registry", "for", "subject" } }
   for _, schema in ipairs(known.saved:list()) do
     if not known.endpoint or known.endpoint.name == schema.registry then
       if as_json then print(bundle.encode(schema)) end
       local row = { schema.id, schema.type, title(schema), #schema.referenced, schema.registry,
-                    schema.scope }
+                    schema.scope, schema.subject or "-" }
       for i, cell in ipairs(row) do row[i] = text.printable(tostring(cell)) end
       rows[#rows + 1] = row
     end

@@ -17,8 +17,8 @@ local function id_of(bytes) return registry.is_framed(bytes) and bytes:sub(2, 5)
 
 -- Gives the format `fetch` and `is_ready`, and returns what finds the codecs of its records. An id
 -- that the registry does not know is remembered until a record has failed for it.
-local function add_fetch(self, store)
-  local schemas, known, unknown = registry.of(store), {}, {}
+local function add_fetch(self, schemas)
+  local known, unknown = {}, {}
   function self.is_ready(bytes)
     local id = id_of(bytes)
     return not id or known[id] and schemas:is_ready(bytes) or unknown[id] ~= nil
@@ -56,11 +56,13 @@ function described.connect(part)
 end
 
 ---@param store any
+---@param topic? string
 ---@param on_gap? fun(problem: string) is called instead of failing at a truncation or placeholder
 ---@return sediment.format
-function described.debezium(_, store, on_gap)
+function described.debezium(_, store, topic, on_gap)
   local self = { name = "debezium", has_keyless_events = true }
-  local reader = Reader.new { schemas = store and add_fetch(self, store) }
+  local schemas = store and add_fetch(self, registry.of(store):of(topic, "value"))
+  local reader = Reader.new { schemas = schemas }
   local function row_of(bytes)
     local change = reader:change(bytes) or {}
     local gap = change.action == "truncate" and TRUNCATION
@@ -79,10 +81,11 @@ end
 
 ---@param part "key"|"value"
 ---@param store any
+---@param topic? string
 ---@return sediment.format
-function described.registry(part, store)
+function described.registry(part, store, topic)
   local self = { name = "registry" }
-  local schemas = add_fetch(self, store)
+  local schemas = add_fetch(self, registry.of(store):of(topic, part))
   local reader = Reader.new { schemas = schemas, allows_null = true }
   local function decoder(method)
     return function(bytes)

@@ -68,15 +68,16 @@ end
 ---@param part "key"|"value"
 ---@param name string for which `problem` has returned nil
 ---@param store? any has the schemas
+---@param topic? string names their subject
 ---@param on_gap? fun(problem: string) see described.debezium
 ---@return sediment.format
-function format.new(part, name, store, on_gap)
+function format.new(part, name, store, topic, on_gap)
   name = check.keyword(name)
   if name == "json" then return JSON end
   if name == "registry" and not store then
     errors.fail("unsupported", "the format registry needs a store, which has the schemas")
   end
-  if format.is_described(name) then return described[name](part, store, on_gap) end
+  if format.is_described(name) then return described[name](part, store, topic, on_gap) end
   return (assert(writable.new(name)))
 end
 

@@ -41,7 +41,7 @@ local function by_topic(self, part, given, topics, store)
   for _, topic in ipairs(topics) do
     local name = given
     if type(given) == "table" then name = given[topic] end
-    formats[topic] = name and format.new(part, name, store)
+    formats[topic] = name and format.new(part, name, store, topic)
     self.may_fetch = self.may_fetch or name ~= nil and formats[topic].fetch ~= nil
   end
   return formats

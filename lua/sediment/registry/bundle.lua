@@ -12,7 +12,8 @@ local bundle = {}
 ---@field text string
 ---@field references { name: string, subject: string, version: integer }[]
 ---@field id? integer
----@field subject? string
+---@field subject? string it begins with its context, unless that is the default or is unknown
+---@field used_for? string TOPIC-key or TOPIC-value, if it was fetched or copied for a topic
 ---@field version? integer
 ---@field registry? string
 ---@field scope? string
@@ -68,7 +69,8 @@ function bundle.parse(json, is_nested)
     type = string_of(members.schemaType) or "AVRO", text = text, references = references,
     id = integer_of(members.id), subject = string_of(members.subject),
     version = integer_of(members.version), registry = string_of(members.registry),
-    scope = string_of(members.scope), referenced = referenced,
+    scope = string_of(members.scope), used_for = string_of(members.usedFor),
+    referenced = referenced,
   }
 end
 
@@ -78,6 +80,28 @@ end
 function bundle.is_proto_text(schema)
   return schema.type == "PROTOBUF" and not core.from_base64(schema.text)
 end
+
+--- Splits ":.CONTEXT:NAME" before the name. The default context is "".
+---@param subject? string
+---@return string context, string? name
+function bundle.split(subject)
+  local context, name = (subject or ""):match "^(:%.[^:]*:)(.*)"
+  return context ~= ":.:" and context or "", name or subject
+end
+
+--- Puts the references that name no context into that of their schema, as the registry does.
+---@param schema sediment.registry.schema
+---@param subject? string the schema's
+function bundle.qualify(schema, subject)
+  for _, to in ipairs(schema.references) do
+    if not to.subject:find "^:%." then to.subject = bundle.split(subject) .. to.subject end
+  end
+end
+
+--- The TOPIC-key or TOPIC-value that a bundle is known to describe.
+---@param schema sediment.registry.schema
+---@return string?
+function bundle.owner(schema) return schema.used_for or select(2, bundle.split(schema.subject)) end
 
 --- Identifies a schema as the target of a reference.
 ---@param reference { subject: string, version: integer }|sediment.registry.schema
@@ -145,8 +169,11 @@ function bundle.encode(schema)
     referenced[i] = ('{"subject":%s,"version":%d,%s}')
       :format(quote(other.subject), other.version, members_of(other))
   end
-  return ('{"id":%d,"registry":%s,"scope":%s,%s,"referenced":[%s]}'):format(schema.id,
-    quote(schema.registry), quote(schema.scope), members_of(schema), table.concat(referenced, ","))
+  local subjects = (schema.subject and ',"subject":' .. quote(schema.subject) or "")
+    .. (schema.used_for and ',"usedFor":' .. quote(schema.used_for) or "")
+  return ('{"id":%d,"registry":%s,"scope":%s%s,%s,"referenced":[%s]}'):format(schema.id,
+    quote(schema.registry), quote(schema.scope), subjects, members_of(schema),
+    table.concat(referenced, ","))
 end
 
 local function same_text(a, b)
@@ -166,6 +193,18 @@ function bundle.same(a, b)
     if not same_text(other, b.referenced[i]) then return false end
   end
   return true
+end
+
+--- Whether a bundle must not be saved beside an earlier one with the same id.
+---@param new sediment.registry.schema
+---@param old sediment.registry.schema
+---@return boolean
+function bundle.conflicts(new, old)
+  if bundle.same(new, old) then return false end
+  if (new.used_for or old.used_for) and bundle.owner(new) == bundle.owner(old) then return true end
+  if bundle.split(new.subject) ~= bundle.split(old.subject) then return false end
+  -- Older registries do not say in which context they have found a topic's schema.
+  return not (new.used_for and new.registry == old.registry)
 end
 
 return bundle

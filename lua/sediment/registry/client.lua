@@ -9,6 +9,9 @@ local client = {}
 
 local NO_MODULE = "it needs the module sediment.registry.http, which is missing or does not load: "
   .. "build with libcurl (Debian: libcurl4-openssl-dev), or install the rock sediment-registry"
+local NOT_SERIALIZED = "HTTP 500 for %s; if the registry cannot serialize this schema, as Karapace "
+  .. "cannot with a reference or java_multiple_files, save protoc's descriptor with "
+  .. "`sediment schemas --import FILE --registry URL`"
 local UNKNOWN_ID, SLICE_MS = "40403", 100
 local FIRST_PAUSE_MS, LONGEST_PAUSE_MS = 100, 1000
 
@@ -65,17 +68,27 @@ local function pause(session, ms)
   return not scheduler:stopping()
 end
 
+local function escape(text)
+  return (text:gsub("[^%w._~-]", function(c) return ("%%%02X"):format(c:byte()) end))
+end
+
 ---@return sediment.registry.schema
-local function get(session, path)
-  local status, body = send(session, path)
+local function get(session, path, subject)
+  local query = subject and (path:find "%?" and "&" or "?") .. "subject=" .. escape(subject) or ""
+  local status, body = send(session, path .. query)
   local pause_ms = FIRST_PAUSE_MS
   while status and is_transient(status) and pause(session, pause_ms) do
-    status, body = send(session, path)
+    status, body = send(session, path .. query)
     pause_ms = math.min(2 * pause_ms, LONGEST_PAUSE_MS)
   end
   if not status then fail_transiently("%s", body) end
   if status == 401 or status == 403 then
     fail("unauthorized", "access was denied (HTTP %d); check the user and password", status)
+  end
+  -- A subject need not be named after its topic, and not every registry then looks further.
+  if status == 404 and subject then return get(session, path) end
+  if status == 500 and path:find "format=serialized" then
+    fail_transiently(NOT_SERIALIZED, path:sub(1, 300))
   end
   -- Any other 404 comes from a wrong URL or a proxy, and must not turn records into dead letters.
   local is_unknown = status == 404 and (core.json_object(body) or {}).error_code == UNKNOWN_ID
@@ -86,33 +99,38 @@ local function get(session, path)
   return schema or fail("unavailable", "the response is not a schema; check the URL")
 end
 
-local function escape(text)
-  return (text:gsub("[^%w._~-]", function(c) return ("%%%02X"):format(c:byte()) end))
-end
-
-local function serialized(session, id)
-  return get(session, ("/schemas/ids/%d?format=serialized"):format(id))
+local function serialized(session, id, subject)
+  return get(session, ("/schemas/ids/%d?format=serialized"):format(id), subject)
 end
 
 --- Returns the bundle of an id, or raises an error object. All its requests share one timeout.
 ---@param endpoint sediment.registry.endpoint
 ---@param id integer
 ---@param scheduler sediment.scheduler
+---@param subject? string by which the registry chooses among its contexts
 ---@return sediment.registry.schema
-function client.download(endpoint, id, scheduler)
+function client.download(endpoint, id, scheduler, subject)
   local deadline = core.monotonic_ms() + endpoint.timeout_ms
   local session = { endpoint = endpoint, scheduler = scheduler, deadline = deadline }
   -- `format` has other values for Avro, so it is sent only once the type is known.
-  local schema = get(session, ("/schemas/ids/%d"):format(id))
-  if bundle.is_proto_text(schema) then schema = serialized(session, id) end
+  local schema = get(session, ("/schemas/ids/%d"):format(id), subject)
+  -- A URL that names a context is a registry of its own.
+  local context = endpoint.url:find "/contexts/" and "" or bundle.split(schema.subject)
+  if bundle.is_proto_text(schema) then schema = serialized(session, id, subject) end
   local query = "?deleted=true" .. (schema.type == "PROTOBUF" and "&format=serialized" or "")
+  bundle.qualify(schema, context)
   bundle.resolve(schema, function(to)
     local path = ("/subjects/%s/versions/%d%s"):format(escape(to.subject), to.version, query)
     local found = get(session, path)
     -- Karapace serializes a schema only when it is requested by its id.
-    return bundle.is_proto_text(found) and found.id and serialized(session, found.id) or found
+    if bundle.is_proto_text(found) and found.id then
+      found = serialized(session, found.id, to.subject)
+    end
+    bundle.qualify(found, to.subject)
+    return found
   end)
   schema.id, schema.registry = id, endpoint.name
+  schema.subject, schema.used_for = subject and context .. subject, subject
   return schema
 end
 

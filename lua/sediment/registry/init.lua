@@ -93,18 +93,51 @@ end
 ---@return sediment.registry.schemas
 function registry.new(given, store) return Schemas.new(endpoint_of(given), locator(store), true) end
 
+--- What a row mirror decodes keys or values with. A local source may have saved their schemas.
+---@param source any a local store
+---@param fetched sediment.registry.schemas the view of `registry.new` for all other schemas
+---@param topic string
+---@param part "key"|"value"
+---@return { fetch: function, codec: function }
+function registry.of_source(source, fetched, topic, part)
+  local endpoint, chosen = fetched.endpoint, {}
+  local saved = registry.of(source):of(topic, part)
+  local confirmed = Schemas.new(endpoint, locator(source), false):of(topic, part)
+  local function choose(id)
+    local schema, _, code = errors.catch(saved.find, saved, id)
+    if not schema then return code and not endpoint and saved or fetched end
+    if not endpoint or saved:owns(schema) or schema.registry ~= endpoint.name then return saved end
+    return schema.used_for and fetched or confirmed
+  end
+  local function fetch(_, bytes)
+    local id = assert(Schemas.id_of(bytes))
+    chosen[id] = chosen[id] or choose(id)
+    if chosen[id] == saved then return true end
+    local done, message, code = chosen[id]:fetch(bytes)
+    if not done then chosen[id] = nil end -- The source may save it later.
+    return done, message, code
+  end
+  local function codec(_, bytes)
+    local id = Schemas.id_of(bytes)
+    return (chosen[id] or choose(id)):codec(bytes)
+  end
+  return { fetch = fetch, codec = codec }
+end
+
 --- Returns a function to call with each record buffer before it is written to `target`. That saves
 --- the records' schemas there, and returns true or nil, message, code. Without a registry or saved
 --- schemas it does not look at the records.
 ---@param source? any a store; nil for a partition directory
 ---@param target any a store
 ---@param given? table the option `registry`, instead of the source's
+---@param topic? string
+---@param target_topic? string
 ---@return fun(records: any): true?, string?, string?
-function registry.carrier(source, target, given)
+function registry.carrier(source, target, given, topic, target_topic)
   local function nowhere() return { scope = "store", scheduler = Scheduler.blocking } end
   local from = source and not given and registry.of(source)
     or Schemas.new(endpoint_of(given), source and locator(source) or nowhere, false)
-  return new_carrier(from, registry.of(target))
+  return new_carrier(from, registry.of(target), topic, target_topic)
 end
 
 return registry

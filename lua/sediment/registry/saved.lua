@@ -29,7 +29,10 @@ function Saved.new(locate)
   return setmetatable({ locate = locate, by_id = {}, position = 0 }, Saved)
 end
 
-local function key_of(s) return ("%s %s %d"):format(s.scope, s.registry, s.id) end
+local function key_of(s)
+  local owner = s.used_for or s.subject
+  return ("%s %s %s%d"):format(s.scope, s.registry, owner and owner .. " " or "", s.id)
+end
 
 local function remember(self, schema)
   self.by_id[schema.id] = self.by_id[schema.id] or {}

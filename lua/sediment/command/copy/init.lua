@@ -345,7 +345,8 @@ end
 
 local function with_target(self, given, target)
   self.target = target
-  self.carry_schemas = registry.carrier(self.source.store, target.store, self.registry)
+  self.carry_schemas = registry.carrier(self.source.store, target.store, self.registry,
+    given.topic, target.name)
   local grown = grow_target(self)
   if grown ~= true then return grown end
   return with_journal(self, function() return work(self, given) end)

@@ -13,7 +13,6 @@ local keys = require "sediment.changelog.keys"
 local layout_of = require("sediment.changelog.columns").layout
 local members = require "sediment.command.produce.json_members"
 local position = require "sediment.changelog.position"
-local registry = require "sediment.registry"
 local text = require "sediment.changelog.text"
 
 local UNCONVERTED = "the columns %s are stored as Debezium encodes them, such as decimals in "
@@ -92,7 +91,7 @@ local function record_key(load, change)
   local sink, reader = load.sink, load.reader
   local bytes = change.dump and dumps.key(sink, change.dump)
   if not bytes then sink.reject "the input has no keys, so --changelog requires --key" end
-  return reader:key(changes.fetched(reader, bytes --[[@as string]]))
+  return reader:key(changes.fetched(sink, reader, change.dump, "key", bytes --[[@as string]]))
 end
 
 local function checked_key(load, change)
@@ -358,10 +357,7 @@ end
 ---@return fun() finish
 return function(sink)
   local policy = sink.config["cleanup.policy"]
-  local options = {
-    schemas = registry.of(sink.store), is_raw = sink.given.types ~= "logical",
-    placeholder = sink.given.placeholder,
-  }
+  local options = { is_raw = sink.given.types ~= "logical", placeholder = sink.given.placeholder }
   ---@type sediment.changelog_load
   local load = {
     sink = sink, reader = Reader.new(options), truncations = Truncations.new(sink),

@@ -133,12 +133,19 @@ function READERS.maxwell(input)
   return change
 end
 
---- Makes sure that the schema of framed bytes is known.
+--- Gives the reader the schema of a dumped key or value, by the topic that it came from.
+---@param sink sediment.sink
 ---@param reader sediment.changelog.reader
+---@param dump table<string, string>
+---@param part "key"|"value"
 ---@param bytes string
 ---@return string
-function changes.fetched(reader, bytes)
-  if registry.is_framed(bytes) then must(reader.values.schemas:fetch(bytes)) end
+function changes.fetched(sink, reader, dump, part, bytes)
+  if not registry.is_framed(bytes) then return bytes end
+  local topic = dump.topic and text.bytes(dump.topic) or sink.given.topic
+  local envelopes = part == "key" and reader.keys or reader.values
+  envelopes.schemas = registry.of(sink.store):of(topic, part)
+  must(envelopes.schemas:fetch(bytes))
   return bytes
 end
 
@@ -162,7 +169,7 @@ local function unwrap(sink, reader, members, dump)
   if dump then
     local value = dumps.value(sink, dump)
     if not value then return nil end
-    payload, schema = reader.values:open(changes.fetched(reader, value))
+    payload, schema = reader.values:open(changes.fetched(sink, reader, dump, "value", value))
     if payload == "null" then return nil end
     members = core.json_object(payload) or text.reject "the record's value is not a JSON object"
     if not (schema or dumps.has_key(dump)) then payload = nil end

@@ -69,8 +69,10 @@ end
 function formats.prepare(log, scheduler, store, name, options)
   local key_name, value_name = named(options.key_format), named(options.format)
   local keys, values
-  if key_name then keys = format.new("key", key_name, store) end
-  if value_name and value_name ~= "json" then values = format.new("value", value_name, store) end
+  if key_name then keys = format.new("key", key_name, store, name) end
+  if value_name and value_name ~= "json" then
+    values = format.new("value", value_name, store, name)
+  end
   local described = { name = name, scheduler = scheduler, values = values }
   if keys and not keys.encode then
     described.keys = keys
