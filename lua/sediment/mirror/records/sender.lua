@@ -25,7 +25,8 @@ function Sender.new(session)
   local source_store, filter = session.source.log.store, Filter.new(session)
   return setmetatable({
     session = session, filter = filter, config_check = ConfigCheck.new(session, filter),
-    copy_schemas = registry.carrier(source_store, session.target.store, session.settings.registry),
+    copy_schemas = registry.carrier(source_store, session.target.store, session.settings.registry,
+      session.settings.topic, session.settings.target_topic),
     expects_unmarked = {},
   }, Sender)
 end

@@ -49,7 +49,6 @@ local REPARTITIONED = "topic '%s' of the target has gained partitions, so its ro
 ---@class sediment.mirror.rows
 ---@field session sediment.mirror.session
 ---@field reader sediment.changelog.reader
----@field schemas table
 ---@field writer sediment.mirror.row_writer
 ---@field large_values sediment.mirror.large_values
 ---@field stale_rows sediment.mirror.stale_rows
@@ -62,33 +61,25 @@ local REPARTITIONED = "topic '%s' of the target has gained partitions, so its ro
 local Rows = {}
 Rows.__index = Rows
 
--- A local source may have saved the schemas of its records. Others are saved in the target.
-local function schemas_of(session)
-  local fetched = registry.new(session.settings.registry, session.target.store)
-  if session.source.is_cluster then return fetched end
-  local saved = registry.of(session.source.log.store)
-  local function choose(bytes)
-    local _, _, code = saved:codec(bytes)
-    return code == "not_found" and fetched or saved
+local function set_schemas(reader, session)
+  local source, topic = session.source, session.settings.topic
+  local all = registry.new(session.settings.registry, session.target.store)
+  for part, envelopes in pairs { key = reader.keys, value = reader.values } do
+    local fetched = all:of(topic, part)
+    envelopes.schemas = source.is_cluster and fetched
+      or registry.of_source(source.log.store, fetched, topic, part)
   end
-  return {
-    fetch = function(_, bytes)
-      if choose(bytes) == saved then return true end
-      return fetched:fetch(bytes)
-    end,
-    codec = function(_, bytes) return choose(bytes):codec(bytes) end,
-  }
 end
 
 ---@param session sediment.mirror.session
 ---@return sediment.mirror.rows
 function Rows.new(session)
-  local schemas = schemas_of(session)
   local self = setmetatable({
-    session = session, schemas = schemas, columns = {}, checked_ms = -math.huge,
-    reader = Reader.new { schemas = schemas, placeholder = session.settings.placeholder },
+    session = session, columns = {}, checked_ms = -math.huge,
+    reader = Reader.new { placeholder = session.settings.placeholder },
     writer = Writer.new(session), reported = setmetatable({}, { __mode = "k" }),
   }, Rows)
+  set_schemas(self.reader, session)
   self.large_values, self.stale_rows = LargeValues.new(self), StaleRows.new(session, self.writer)
   return self
 end
@@ -121,8 +112,8 @@ end
 
 -- ---- decoding ----
 
-local function with_schema(self, bytes)
-  if bytes and registry.is_framed(bytes) then must(self.schemas:fetch(bytes)) end
+local function with_schema(envelopes, bytes)
+  if bytes and registry.is_framed(bytes) then must(envelopes.schemas:fetch(bytes)) end
   return bytes
 end
 
@@ -141,7 +132,7 @@ function Rows:decode(record)
   if last_header(record.headers, "__value_schema_id") then
     errors.fail("unsupported", "a schema id in the header __value_schema_id is not supported")
   end
-  local change = self.reader:read(with_schema(self, record.value))
+  local change = self.reader:read(with_schema(self.reader.values, record.value))
   if not change then return nil end
   local event = {
     record = record, change = change, ms = time_of_change(self, record, change.source),
@@ -149,11 +140,13 @@ function Rows:decode(record)
   }
   if change.action == "truncate" then return event end
   if not record.key then text.reject(KEYLESS) end
-  event.key, event.parts = self.reader:key(with_schema(self, record.key))
+  event.key, event.parts = self.reader:key(with_schema(self.reader.keys, record.key))
   return event
 end
 
-local function decode_key(self, bytes) return (self.reader:key(with_schema(self, bytes))) end
+local function decode_key(self, bytes)
+  return (self.reader:key(with_schema(self.reader.keys, bytes)))
+end
 
 --- Returns a record's plain key, or nil if that is bad too.
 ---@param record table
