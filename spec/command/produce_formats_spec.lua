@@ -95,6 +95,19 @@ describe("sediment produce", function()
     reports(0, "line 2: using this line as the header", "a.csv", ",Title\nid,v\na,1\nb,2\n")
   end)
 
+  it("reads unnamed last columns", function()
+    local input = "a,b,,\n1,2,,\n3,4,x,y\n5,6\n7,8,z\n"
+    for name, text in pairs { ["a.csv"] = input, ["a.tsv"] = input:gsub(",", "\t") } do
+      loads('nil={"a":"1","b":"2"} nil={"a":"3","b":"4","column3":"x","column4":"y"} '
+        .. 'nil={"a":"5","b":"6"} nil={"a":"7","b":"8","column3":"z"}', name, text)
+      loads("nil= x=y nil= z=", name, text, "-kcolumn3", "--value=column4")
+    end
+    loads("1=2", "a.csv", "column3,b,\n1,2,\n", "-kcolumn3", "--value=b")
+    loads("1=2", "a.csv", ",b,\n1,2,\n", "-k", "", "--value=b")
+    reports(1, "has 3 fields, but this row has 4", "a.csv", "a,b,\n1,2,x,y\n")
+    reports(1, "has 2 fields, but this row has 1", "a.csv", "a,b,\n1\n")
+  end)
+
   it("warns about a row with a surplus empty field, unless the header has it too", function()
     local function load(line, input)
       return reports(0, ("line %d: ignoring empty fields"):format(line), "a.csv", input, "-kk",

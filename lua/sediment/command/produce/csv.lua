@@ -22,20 +22,22 @@ end
 local function layout_of(sink, header)
   local given, seen = sink.given, {}
   local layout = { members = {}, header = header } ---@type table<string, any>
-  while header[#header] == "" do
-    header[#header] = nil
+  -- Unnamed columns at the end may be mere padding, so a row can omit them.
+  local required = {}
+  for i, name in ipairs(header) do required[i] = name end
+  while required[#required] == "" do
+    required[#required] = nil
   end
-  local names = {}
-  for i, name in ipairs(header) do
-    names[i] = name == "" and "column" .. i or name
-  end
-  local single = #header == 1 and not given.delimiter and header[1] or ""
+  layout.min_width = #required
+  local names = headers.names(header)
+  local single = #required == 1 and not given.delimiter and header[1] or ""
   local by_extension = given.format == "tsv" and not given.named_format
   local piped = single:match "|" or by_extension and single:match "[,;]"
   local advice = piped and ("; pass --delimiter '%s'"):format(piped) or ""
   for _, role in ipairs(fields.ROLES) do
     if given[role] then
-      local column, problem = fields.find(given[role] == "" and header or names, given[role])
+      local column, problem = headers.column(header, given[role])
+      column = headers.column(required, given[role]) or column
       layout[role] = column or sink.reject("%s%s", problem, advice)
       if names[column] ~= given[role] and given[role] ~= "" and not given.value then
         sink:warn(
@@ -80,11 +82,11 @@ local function warn_if_rows_are_joined(sink, layout, row)
   local pattern, lines, like_rows = layout.delimiter:gsub("%p", "%%%0"), 0, 0
   for line in row.raw:gmatch "[^\r\n]+" do
     -- A column that was inferred from this very row may come from the stray quotes.
-    local is_like_row = select(2, line:gsub(pattern, "")) >= #layout.header - layout.slack
+    local is_like_row = select(2, line:gsub(pattern, "")) >= layout.min_width - layout.slack
     lines, like_rows = lines + 1, like_rows + (is_like_row and 1 or 0)
   end
   -- Prose has commas, but rarely tabs.
-  local is_regular = #layout.header > 1 and like_rows == lines and lines > 2
+  local is_regular = layout.min_width > 1 and like_rows == lines and lines > 2
   if is_regular or like_rows > 1 and layout.delimiter == "\t" then
     local warning = "a quoted field spans %d lines that look like rows; if they are, pass %s"
     sink:advise(warning, lines, "--quote none")
@@ -97,24 +99,25 @@ end
 local function append_row(sink, layout, row)
   local width = #layout.header
   enter(sink, row)
-  if row.text == layout.header.text and width > 1 then
+  if row.text == layout.header.text and layout.min_width > 1 then
     return sink:warn "skipped a repeated header"
   end
   local given_width = #row
   while #row > width and row[#row] == "" do
     row[#row] = nil
   end
-  if #row ~= width then
+  if #row > width or #row < layout.min_width then
     local advice = sink.count == 0 and "; see --header-line and --delimiter" or ""
     if layout.delimiter == "\t" and row.raw:find '"' then
       advice = "; if quotes are ordinary text, pass --quote none"
     end
-    local expected = text.count(width, "field")
+    local expected = text.count(#row > width and width or layout.min_width, "field")
     sink.reject("the header has %s, but this row has %d%s", expected, #row, advice)
   end
+  for i = #row + 1, width do row[i] = "" end
   warn_if_rows_are_joined(sink, layout, row)
   -- A delimiter in an unquoted value also leaves an empty field, if the last column is empty.
-  if given_width > layout.padded_width then
+  if given_width > width then
     sink:advise("ignoring empty fields after the header's last column; if a value contains the "
       .. "delimiter, quote it, or the columns are shifted")
   end
@@ -190,9 +193,7 @@ return function(source, sink)
       sink:warn "the header is one name short, so the first column is read as column1"
     end
   end
-  local padded_width = #header
   local layout = layout_of(sink, header)
-  layout.padded_width = padded_width
   layout.delimiter, layout.slack = reader.delimiter, is_short and 2 or 1
   warn_if_rows_are_joined(sink, layout, header)
   if index > 1 then
@@ -203,7 +204,7 @@ return function(source, sink)
     local warning = "this row is read as data; if it is the header, pass --header-line %d"
     sink:advise(warning, sink.line)
   end
-  local gaps = padded_width == 1 and { count = 0, next_line = header.line }
+  local gaps = #header == 1 and { count = 0, next_line = header.line }
   if gaps then count_gap(gaps, header.line, header.raw) end
   local function append(row)
     append_row(sink, layout, row)

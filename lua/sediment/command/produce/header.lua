@@ -44,6 +44,24 @@ function header.read_row(reader)
   end
 end
 
+---@param row string[]
+---@return string[] names in which an unnamed column is called by its number
+function header.names(row)
+  local names = {}
+  for i, name in ipairs(row) do
+    names[i] = name == "" and "column" .. i or name
+  end
+  return names
+end
+
+---@param row string[]
+---@param name string
+---@return integer? column
+---@return string? problem
+function header.column(row, name)
+  return fields.find(name == "" and row or header.names(row), name)
+end
+
 ---@param row table
 ---@param given table
 ---@return boolean
