@@ -18,6 +18,7 @@ local CR, LF = 13, 10
 ---@field problem? string why the last read failed, without the line
 ---@field raw string the text of the last row
 ---@field trimmed boolean whether `trim` removed spaces from the last row
+---@field read_size integer the fewest bytes to request from the file; internal
 ---@field package quote string|false
 ---@field package file? file* nil once the buffer holds the rest of the input
 ---@field package buffer string
@@ -63,7 +64,7 @@ end
 ---@return string? problem
 local function refill(self)
   local rest = self.buffer:sub(self.position)
-  local chunk, problem = self.file:read(math.max(CHUNK, #rest))
+  local chunk, problem = self.file:read(math.max(self.read_size, #rest))
   if problem then return problem end
   self.buffer, self.position = rest .. (chunk or ""), 1
   if not chunk then self.file = nil end
@@ -173,6 +174,7 @@ function csv.reader(source, options)
     error("quote must be false, or one punctuation character other than the delimiter", 2)
   end
   local self = setmetatable({ buffer = "", position = 1, line = 0, next_line = 1 }, Reader)
+  self.read_size = CHUNK
   if type(source) == "string" then self.buffer = source else self.file = source end
   local problem = self.file and refill(self)
   if problem then return nil, problem end

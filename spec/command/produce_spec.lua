@@ -1,4 +1,5 @@
 local commands = require "commands"
+local disk = require "disk"
 local scripts = require "scripts"
 local support = require "support"
 
@@ -189,26 +190,51 @@ describe("sediment produce", function()
     assert.equal(5, topic:latest())
   end)
 
-  it("appends a row while its pipe is still open", function()
-    for format, row in pairs { lines = "v\n", json = '{"k":1}\n', csv = "k,v\n1,2\n" } do
-      local from = topic:latest()
-      local command = scripts.sediment_command(
-        directory,
-        "produce",
-        "t",
-        "--store",
-        "store",
-        "-q",
-        "-kk",
-        "-f",
-        format
-      )
-      local pipe = assert(io.popen(command, "w"))
-      pipe:write(row)
-      pipe:flush()
-      local log_end = topic:wait(from, 30000)
+  local function open_pipe(options)
+    local command = scripts.sediment_command(directory, "produce", "t", "--store", "store", "-q")
+    local stderr = scripts.quote(directory .. "/stderr")
+    return assert(io.popen(("%s %s 2> %s"):format(command, options, stderr), "w"))
+  end
+
+  it("appends each row while its pipe is still open", function()
+    for _, case in ipairs {
+      { "-kk -flines", "", "v\n" },
+      { "-kk -fjson", "", '{"k":1}\n' },
+      { "-kk -fcsv", "k,v\n", "1,2\n" },
+      { "-fcsv", "k,v\n", "1,\n" },
+      { "-ftsv", "k\tv\r\n", "a\tb\r\n" },
+      { "-fcsv", "Title\n\nk;v\n", '1;"a\nb"\n' },
+      { "-fcsv", ",v\n", "0,a\n" },
+      { "-fcsv -kcolumn3", "k,v,\n", "1,2,x\n" },
+      { "-fcsv --header-line=1", "v\n", "a\n" },
+    } do
+      local from, pipe = topic:latest(), open_pipe(case[1])
+      pipe:write(case[2])
+      for i = 1, 2 do
+        pipe:write(case[3])
+        pipe:flush()
+        assert.equal(from + i, topic:wait(from + i - 1, 30000), case[2])
+      end
       pipe:close()
-      assert.equal(from + 1, log_end)
+    end
+  end)
+
+  it("finds the same header in a pipe as in a file", function()
+    for _, input in ipairs {
+      "Title\nSubtitle\nk,v\n1,2\n",
+      "Year,2024\n\nBy,me\n\na,b,c,d\n1,2,3,4\n",
+      ",Title\nk,v\na,1\nb,2\n",
+      ",v\nk,x\na,1\nb,2\nc,y\n",
+      '"a","b"\n"1","2",""\n"3","4",""\n"5","6"\n',
+      "Rates, monthly\nid,rate\na,1\nb,2\n",
+      "Rates, monthly\nid,rate\n" .. ("a,1\n"):rep(20),
+    } do
+      local words, stderr = produce(input, "-fcsv", "-q")
+      local from, pipe = topic:latest(), open_pipe "-fcsv"
+      pipe:write(input)
+      pipe:close()
+      assert.equal(words, support.words(topic:records { from = from }))
+      assert.equal(stderr, disk.read(directory .. "/stderr"))
     end
   end)
 end)

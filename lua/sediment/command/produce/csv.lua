@@ -139,6 +139,15 @@ local function append_row(sink, layout, row)
   sink.order:add(key, timestamp, row, layout.header)
 end
 
+---@param sink sediment.sink
+---@param rows table[]
+---@param index integer of the first row of data
+local function warn_if_header(sink, rows, index)
+  if not headers.is_likely(rows, index) then return end
+  sink.line = rows[index].line
+  sink:advise("this row is read as data; if it is the header, pass --header-line %d", sink.line)
+end
+
 --- With a single column, a database writes a row of NULL as a blank line, which the reader skips.
 --- So this counts all lines between the rows.
 ---@param gaps { count: integer, next_line: integer, line: integer? }
@@ -180,7 +189,8 @@ return function(source, sink)
     trim = not given.no_trim,
     max_row_bytes = sink.row_limit,
   }))
-  local rows, index, is_short = headers.find(reader, given)
+  reader.read_size = 1 -- Only the detection of the delimiter is worth waiting for more input.
+  local rows, index, is_short, unread = headers.find(reader, given, not source.size)
   if not rows[1] and given.header_line and source.bytes > 0 then
     sink.reject("there is no header at or after line %.0f", given.header_line)
   end
@@ -199,11 +209,7 @@ return function(source, sink)
   if index > 1 then
     sink:advise "using this line as the header and skipping the title; see --header-line"
   end
-  if headers.is_likely(rows, index + 1) then
-    sink.line = rows[index + 1].line
-    local warning = "this row is read as data; if it is the header, pass --header-line %d"
-    sink:advise(warning, sink.line)
-  end
+  if not unread then warn_if_header(sink, rows, index + 1) end
   local gaps = #header == 1 and { count = 0, next_line = header.line }
   if gaps then count_gap(gaps, header.line, header.raw) end
   local function append(row)
@@ -213,6 +219,13 @@ return function(source, sink)
   for i = index + 1, #rows do
     append(rows[i])
   end
+  for _ = 1, unread or 0 do
+    local row = headers.read_row(reader)
+    if not row then break end
+    rows[#rows + 1] = row
+    append(row)
+  end
+  if unread then warn_if_header(sink, rows, index + 1) end
   for row in headers.read_row, reader do
     append(row)
   end

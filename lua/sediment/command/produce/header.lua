@@ -147,11 +147,34 @@ local function guess(rows, delimiter)
   return 1
 end
 
+--- Whether further rows cannot change the guess, so that a pipe need not wait for them.
+---@param rows table[]
+---@param given table
+---@param delimiter string
+---@return boolean
+local function is_settled(rows, given, delimiter)
+  local index = guess(rows, delimiter)
+  local row, below = rows[index], rows[index + 1]
+  if not below or below.line > row.line + 1 then return false end
+  if omits_first_column(rows, index, delimiter) then return false end
+  for _, role in ipairs(fields.ROLES) do
+    if given[role] and not header.column(row, given[role]) then return false end
+  end
+  for i = 1, index - 1 do
+    if rows[i][1] == "" and header.is_likely(rows, i + 1) then return false end
+  end
+  if row.filled > 1 then return true end
+  if not has_unnamed_column(rows, index) then return false end
+  return row.raw:find '^""' ~= nil or is_numeric(below[1]) or is_numeric(below[2])
+end
+
 ---@param reader sediment.csv_reader
 ---@param given table
+---@param may_pause boolean
 ---@return table[] rows
 ---@return integer index
-local function search(reader, given)
+---@return integer? unread
+local function search(reader, given, may_pause)
   local rows = {}
   while #rows < LOOKAHEAD do
     local row = header.read_row(reader)
@@ -160,6 +183,9 @@ local function search(reader, given)
       rows[#rows + 1] = row
       if given.header_line or names_all_fields(row, given) then return rows, #rows end
       if row.problem then break end
+      if may_pause and is_settled(rows, given, reader.delimiter) then
+        return rows, guess(rows, reader.delimiter), LOOKAHEAD - #rows
+      end
     end
   end
   return rows, guess(rows, reader.delimiter)
@@ -167,11 +193,14 @@ end
 
 ---@param reader sediment.csv_reader
 ---@param given table
+---@param may_pause boolean whether the input may be a pipe
 ---@return table[] rows those that were read
 ---@return integer index of the header
 ---@return boolean? is_short whether the header omits the first column
-function header.find(reader, given)
-  local rows, index = search(reader, given)
+---@return integer? unread how many more rows `is_likely` needs, which were not awaited
+function header.find(reader, given, may_pause)
+  local rows, index, unread = search(reader, given, may_pause)
+  if unread then return rows, index, false, unread end
   if not rows[1] or rows[index].problem then return rows, index end
   -- A pipe may pause, so a second row is awaited only if the first is too wide.
   rows[index + 1] = rows[index + 1] or header.read_row(reader)
