@@ -69,6 +69,12 @@ describe("topic:erase", function()
     assert.equal("", traces())
   end)
 
+  it("retains a key that only looks like a window's", function()
+    assert(topic:append("t", "{}") and topic:append("w0000000000100ana", "public"))
+    assert.equal(1, topic:erase("ana").records)
+    assert.equal(1, topic:erase("t").records)
+  end)
+
   it("clears the headers of an earlier tombstone", function()
     assert(topic:append("ana", nil, { headers = { { "old", "SECRET" } } }))
     assert(topic:roll() and topic:compact() and topic:erase "ana")

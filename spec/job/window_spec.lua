@@ -44,6 +44,20 @@ describe("a window", function()
       assert.equal(2, store:kv("w"):count())
     end)
 
+    it("continues without an erased key, with checkpoint = " .. tostring(checkpoint), function()
+      assert(store:topic("w", { cleanup_policy = "compact", partitions = 3 }))
+      fill "a100 c100"
+      assert(drain(job({}, kind)))
+      fill "a200 b200 t200"
+      assert(drain(job({}, kind)))
+      local report = assert(store:topic("w"):erase { "a", "c", "t", "0b" })
+      assert.same({ 4, { "0b" }, { "t" } }, { report.records, report.absent, report.other_topics })
+      assert.not_matches("0[act]=", support.words(store:topic("w"):records { partition = "all" }))
+      fill "a201 b300"
+      assert(drain(job({}, kind)))
+      assert.equal("a100=1 c100=1 a200=1 b200=1", words "out")
+    end)
+
     it("is emptied by from, with checkpoint = " .. tostring(checkpoint), function()
       fill "a100 a200 a300 a400"
       assert(drain(job({}, kind)))
@@ -173,6 +187,15 @@ describe("a window", function()
     assert(users:put("a", 1) and users:put("0a", 1) and drain(job()))
     assert.same({ "t", "w" }, assert(store:topic("users"):erase "a").other_topics)
     assert.same({}, assert(store:topic("users"):erase "0a").other_topics)
+  end)
+
+  it("has a binary key erased only with its format, and never its settings", function()
+    assert(input:append("\0\0\0\42", 1, { timestamp = 100 }) and drain(job()))
+    local topic = store:topic "w"
+    assert.equal("not_found", select(3, topic:erase(42)))
+    assert.equal(1, topic:erase(42, { key_format = "int32" }).records)
+    assert.same({ "t" }, topic:erase("t").absent)
+    assert.equal(1, store:kv("w"):count())
   end)
 
   it("warns once about output that retention would delete at once", function()

@@ -1,6 +1,7 @@
 -- From the keys that topic:erase is given to the stored keys.
 local call = require "sediment.admin.call"
 local check = require "sediment.base.check"
+local erase_windows = require "sediment.admin.erase_windows"
 local errors = require "sediment.base.errors"
 local format = require "sediment.format"
 local keyed = require "sediment.table.values.key_format"
@@ -46,7 +47,8 @@ end
 --- Fails if a key that had no records is a number that a table with a `key_format` has written.
 ---@param topic sediment.topic
 ---@param absent string[]
-function erase_keys.check_absent(topic, absent)
+---@param has_windows boolean
+function erase_keys.check_absent(topic, absent, has_windows)
   local missed = {}
   for _, name in ipairs(absent[1] and NUMBER_FORMATS or {}) do
     local encode = format.new("key", name).encode --[[@as function]]
@@ -57,6 +59,7 @@ function erase_keys.check_absent(topic, absent)
   end
   if not next(missed) then return end
   keys.scan(topic, { on_progress = function() end }, function(_, _, key, value)
+    if has_windows then key = erase_windows.key_of(key) end
     if value and missed[key] then errors.fail("not_found", "%s", missed[key]) end
   end)
 end

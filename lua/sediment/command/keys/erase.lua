@@ -1,6 +1,7 @@
 -- sediment erase
 local arguments = require "sediment.command.arguments"
 local check = require "sediment.base.check"
+local erase_windows = require "sediment.admin.erase_windows"
 local errors = require "sediment.base.errors"
 local formats = require "sediment.command.formats"
 local impact = require "sediment.command.impact"
@@ -109,10 +110,12 @@ end
 ---@param absent string[]
 ---@return string? problem
 local function doubt(topic, key_format, absent)
-  local hint, name = naming.hint(topic, key_format, absent, math.huge)
+  if not absent[1] then return nil end
+  local has_windows = erase_windows.has_header(topic)
+  local hint, name = naming.hint(topic, key_format, absent, math.huge, has_windows)
   if not (hint and name) then return nil end
   local problem = ("key '%s' was not found, so nothing was erased for it; %s"):format(name, hint)
-  if key_format or not naming.has_similar(topic, name) then return problem end
+  if key_format or not naming.has_similar(topic, name, has_windows) then return problem end
   -- Released scripts erase absent keys in such a topic, and expect success.
   text.complain("sediment erase", "warning: " .. problem)
 end

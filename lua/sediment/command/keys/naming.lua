@@ -2,6 +2,7 @@
 local Spellings = require "sediment.format.spellings"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
+local erase_windows = require "sediment.admin.erase_windows"
 local errors = require "sediment.base.errors"
 local files = require "sediment.admin.files"
 local normalize = require("sediment.format.field_order").normalize
@@ -81,11 +82,15 @@ function naming.spellings(topic, format, given, store)
   end
   if not format or format.encode then return found end
   local options = check.copy_with(QUIET, "isolation", "uncommitted") -- Those are on disk too.
+  local has_windows = erase_windows.has_header(topic)
   keys.scan(topic, options, function(_, _, key)
+    if has_windows then key = erase_windows.key_of(key) end
     local name = key and formats.key_text(format, key)
     if name then found[key] = is_wanted[normalize(name)] end
   end)
   scan_files(store, given.topic, function(key)
+    if has_windows then key = erase_windows.key_of(key) end
+    if not key then return end
     local name, message, code = errors.catch(formats.key_text, format, key)
     -- The log no longer has such a key, so it need not fit the format.
     if code == "invalid_record" then return end
@@ -121,8 +126,9 @@ local UNNAMED = "the topic has keys that %s; name their format, as in --key-form
 ---@param format? sediment.format
 ---@param names string[] that were not found
 ---@param limit number of the records to examine
+---@param has_windows? boolean compare the names with the keys in the windows
 ---@return string? hint, string? name
-function naming.hint(topic, format, names, limit)
+function naming.hint(topic, format, names, limit, has_windows)
   if not names[1] or format and not format.encode then return nil end -- Every key was decoded.
   local by_appearance, hint, missed = {}, nil, names[1]
   local objects = {}
@@ -131,6 +137,7 @@ function naming.hint(topic, format, names, limit)
     if name:find "^%s*{" then objects[normalize(name)] = name end
   end
   keys.scan(topic, QUIET, function(_, _, key, value)
+    if has_windows then key = erase_windows.key_of(key) end
     if key and format then
       local text = errors.catch(format.text, key)
       -- A window's inner key may have a format of its own.
@@ -153,10 +160,12 @@ end
 --- Whether the topic also has keys that look like a name, so that it may just be absent.
 ---@param topic sediment.topic
 ---@param name string
+---@param has_windows? boolean
 ---@return boolean
-function naming.has_similar(topic, name)
+function naming.has_similar(topic, name, has_windows)
   local looks, found = appearance(name), false
   keys.scan(topic, QUIET, function(_, _, key, value)
+    if has_windows then key = erase_windows.key_of(key) end
     found = key ~= nil and value ~= nil and appearance(key) == looks
     return found
   end)
