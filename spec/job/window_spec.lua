@@ -141,6 +141,14 @@ describe("a window", function()
       assert.same({ 0, "a100=2", 1 }, { stats.late, words "out", #stats.warnings })
     end)
 
+    it("says why records of several partitions are late", function()
+      assert(input:alter { partitions = 2 })
+      assert(input:append("a", 300, { timestamp = 1000, partition = 0 }))
+      assert(input:append("a", 100, { timestamp = 1001, partition = 1 }))
+      assert.equal(1, drain(job({}, { on_record = on_record })).late)
+      assert.matches("payload.*grace_ms.*produce %-%-timestamp", fixture.log)
+    end)
+
     it("follows the payload if all of its times are ahead", function()
       for i = 1, 20 do assert(input:append("a", 1000 * i, { timestamp = 1 })) end
       assert.equal(0, drain(job({}, { on_record = on_record })).late)

@@ -4,7 +4,9 @@ local input = require "sediment.job.window.input"
 local internal_topics = require "sediment.job.internal_topics"
 
 local WARNING = "warning: some records are too late for the windows in topic '%s', or dated in " ..
-  "the future; they are in topic '%s'"
+  "the future; they are in topic '%s'. Partitions are merged by the records' timestamps, so " ..
+  "times from the payload must follow those to within grace_ms; set them with " ..
+  "`sediment produce --timestamp` or append's `timestamp`"
 
 --- `message` is that of the dead letter, if the record is to have one.
 ---@alias sediment.window.late fun(window: table, key: string, given: table, message: string|false)
