@@ -287,3 +287,5 @@ int sdk_producer(sdk_client *c, int kind, rd_kafka_t **out) {
   if (rc == 0) *out = c->producers[kind];
   return rc;
 }
+
+void sdk_start_round_robin(sdk_client *c, unsigned first) { c->next_partition = first; }

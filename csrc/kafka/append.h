@@ -18,6 +18,7 @@ typedef struct sdk_appended {
 } sdk_appended;
 
 int32_t sdk_next_partition(sdk_client *c, int32_t partitions);                /* in turn, of so many */
+void sdk_start_round_robin(sdk_client *c, unsigned first);
 
 /* A broker that starts forgets producers whose last records are older, by their timestamps, than producer.id.expiration.ms (a day), and takes what they
 ** send again for new. From now on an append that hears of trouble with a connection in sdk_append_poll sends no more, and fails with SDM_UNAVAILABLE: for

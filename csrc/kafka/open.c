@@ -1,7 +1,6 @@
 /* Opens and closes a client. */
 #include "base/mem.h"
 #include "kafka/inner.h"
-#include "os/host.h"
 
 static void end_handle(rd_kafka_t **rk) {
   if (*rk) sdk_handle_end(*rk, false);
@@ -37,7 +36,6 @@ int sdk_client_new(const char *servers, const sdk_setting *settings, size_t coun
   sdk_client *c = sdm_calloc(1, sizeof *c);
   if (!c) return sdm_no_memory();
   c->references = 1;
-  sdm_random(&c->next_partition, sizeof c->next_partition); /* A run may append one record. */
   int rc = sdk_client_prepare(c, servers, settings, count, timeout_ms);
   if (rc == 0) rc = start_asking(c);
   if (rc < 0)

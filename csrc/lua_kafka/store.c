@@ -75,6 +75,8 @@ int sdkl_store_open(lua_State *L) {
   lua_pop(L, 1);
   int rc = count > 0 ? sdk_check_settings(settings, count, timeout_ms, s->readonly) : 0;
   if (rc == 0) rc = sdk_client_new(servers, settings, count, timeout_ms, &s->client);
+  uint16_t turn; /* It is random, because a run may append only one record without a key. */
+  if (rc == 0 && sdm_random(&turn, sizeof turn) == 0) sdk_start_round_robin(s->client, turn);
   if (rc == 0) watch_signals(L, s->client);
   if (rc == 0 && writes) sdk_client_never_waits(s->client);
   else if (rc == 0) rc = offline_ms > 0 ? reach_within(L, s, offline_ms) : reach(L, s);

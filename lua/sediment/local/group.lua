@@ -352,7 +352,8 @@ local function count_living(self, roster)
   return #alive, alive
 end
 
---- Calls f(members, list), their number and, unless the file is corrupt, their list, while nobody can join, leave or commit; what it answers.
+--- Calls f(members, list), their number and list, while nobody can join, leave or commit; what it answers.
+--- There is no list if the file is corrupt.
 function group.alone(store, name, f)
   local roster = must(core.roster(store, name))
   local function close() roster:close() end
