@@ -8,7 +8,7 @@ describe("an exactly-once run", function()
   local directory, store
   before_each(function()
     directory, store = commands.begin()
-    assert(store:topic("out", {}))
+    assert(store:topic("out", { retention_ms = -1 }))
     assert(store:topic("view", { cleanup_policy = "compact" }))
   end)
   after_each(support.cleanup)
