@@ -14,6 +14,7 @@ describe("a queue", function()
   after_each(fixture.cleanup)
 
   it("offers records in log order, to each group, as a consumer returns them", function()
+    assert(topic:alter { retention_ms = -1 })
     local headers = { { "h", "1 2" }, { "none" }, { "", "" } }
     assert(topic:append(nil, "", { headers = headers, timestamp = 5 }))
     assert(topic:append("\0 -1", nil))
