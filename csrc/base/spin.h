@@ -1,4 +1,9 @@
-/* Waiting for another core without a system call. */
+/* Waiting for another core without a system call.
+**
+** A waiter first spins for 10 us. If it had to wait just before too, it leaves the lock alone for
+** 30 us, so busy writers alternate in bursts instead of moving cache lines for each record. The
+** writers of a shared table take such turns for the append and the update together, so they rarely
+** read each other's records from the log. */
 #ifndef SDM_BASE_SPIN_H
 #define SDM_BASE_SPIN_H
 

@@ -1,6 +1,11 @@
 /* Partitions are made before the list of topics names them: their folders, with all that an opening needs, so that what is listed can be opened. Until they
 ** are listed they bear a deleted folder's mark and are nobody's: what somebody leaves who dies goes at the next opening, or when somebody wants the name.
 ** All under the topics lock and store->lock, which is released during the syncs.
+**
+** Creating a topic takes seven syncs, whatever its partition count. An intent file names the new
+** directories until sediment.topics lists them. Their small files are hard links to one synced
+** copy, so after a power failure each is intact or missing. A partition's first append syncs its
+** directory.
 */
 #ifndef SDM_CATALOG_NEW_PARTITIONS_H
 #define SDM_CATALOG_NEW_PARTITIONS_H

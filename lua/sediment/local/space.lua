@@ -1,6 +1,10 @@
 -- Lets a queue or a job work on a disk with little free space, or none. Their transactions leave
 -- superseded records in the journal and in the logs of their tables, faster than maintenance
 -- removes them. On a full disk they borrow the work share of the reserve (csrc/log/reserve.h).
+--
+-- A topic is shrunk once those records take an eighth of the free space, or 8 MiB in a queue's
+-- state: this rolls the topic, empties the journal, compacts and unlinks, on a thread where it can.
+-- The journal limits itself to the same fraction.
 local Scheduler = require "sediment.scheduler"
 local core = require "sediment.core"
 local retention_groups = require "sediment.topic.retention_groups"
