@@ -288,4 +288,4 @@ int sdk_producer(sdk_client *c, int kind, rd_kafka_t **out) {
   return rc;
 }
 
-void sdk_start_round_robin(sdk_client *c, unsigned first) { c->next_partition = first; }
+void sdk_start_round_robin(sdk_client *c, unsigned first) { c->first_turn = first; }

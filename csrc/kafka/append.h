@@ -17,7 +17,7 @@ typedef struct sdk_appended {
   int32_t partition;                      /* of the last */
 } sdk_appended;
 
-int32_t sdk_next_partition(sdk_client *c, int32_t partitions);                /* in turn, of so many */
+int32_t sdk_next_partition(sdk_client *c, const char *topic, int32_t partitions); /* in turn, of so many */
 void sdk_start_round_robin(sdk_client *c, unsigned first);
 
 /* A broker that starts forgets producers whose last records are older, by their timestamps, than producer.id.expiration.ms (a day), and takes what they

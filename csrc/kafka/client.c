@@ -285,17 +285,19 @@ void sdk_producer_stop(rd_kafka_t *rk) {
 
 /* ---- producers ---- */
 
-int32_t sdk_next_partition(sdk_client *c, int32_t partitions) {
-  return (int32_t)(__atomic_fetch_add(&c->next_partition, 1, __ATOMIC_RELAXED) % (unsigned)partitions);
+int32_t sdk_next_partition(sdk_client *c, const char *topic, int32_t partitions) {
+  size_t slot = 0, slots = sizeof c->turns / sizeof *c->turns;
+  for (; *topic; topic++) slot = (slot * 31 + (unsigned char)*topic) % slots;
+  unsigned turn = __atomic_fetch_add(&c->turns[slot], 1, __ATOMIC_RELAXED);
+  return (int32_t)((c->first_turn + turn) % (unsigned)partitions);
 }
 
 /* As a topic here does: a hash of the key, in turn without. May be called by librdkafka's threads. */
 static int32_t choose(const rd_kafka_topic_t *rkt, const void *key, size_t size, int32_t partitions, void *topic_opaque, void *opaque) {
   sdk_client *c = topic_opaque;
-  (void)rkt;
   if (partitions < 1) return RD_KAFKA_PARTITION_UA;
   if (key) return sdm_partition_of((sdm_partitioning){ (sdm_partitioner)((uintptr_t)opaque % SDK_TAGS), partitions }, key, size);
-  return sdk_next_partition(c, partitions);
+  return sdk_next_partition(c, rd_kafka_topic_name(rkt), partitions);
 }
 
 static rd_kafka_conf_t *producer_conf(sdk_client *c) {

@@ -46,7 +46,7 @@ struct sdk_client {
   sdk_transactor *transactor;             /* created by the first transaction */
   rd_kafka_t *transactional_producer;
   rd_kafka_topic_partition_list_t *new_topics;      /* see new_topics.h; may be NULL */
-  unsigned next_partition;                /* of records without key; atomic */
+  unsigned first_turn, turns[509];        /* of records without key, by a hash of the topic; atomic */
   sdk_note note;
   struct sdk_request *requests;           /* that are not freed: they go with `asking` */
 };

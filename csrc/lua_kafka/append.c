@@ -135,7 +135,7 @@ static int choose(sdkl_topic *t, size_t count, int32_t *out) {
     }
     found = p;
   }
-  *out = found >= 0 ? found : sdk_next_partition(t->store->client, n);
+  *out = found >= 0 ? found : sdk_next_partition(t->store->client, t->name, n);
   return 0;
 }
 

@@ -547,7 +547,7 @@ TEST(partitions_are_chosen_by_two_threads_at_once) {
   for (uint32_t i = 0; i < TOPICS; i++) {                      /* of a topic that is not known yet, when it has become known */
     snprintf(topic, sizeof topic, "t%u", i);
     CHECK_INT(add(c, topic, SDK_ANY_PARTITION, i), 0);
-    for (int k = 0; k < MEANWHILE; k++) sdk_next_partition(c, 4);
+    for (int k = 0; k < MEANWHILE; k++) sdk_next_partition(c, topic, 4);
   }
   for (int i = 0; i < TOPICS && CHECK(next_report(c, &r)); i++) CHECK_INT(r.err, 0);
   sdk_client_close(c);

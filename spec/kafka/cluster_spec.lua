@@ -151,6 +151,14 @@ describe("a cluster", function()
       error("every store has begun with partition " .. first)
     end)
 
+    it("takes the turns of each topic apart", function()
+      local store, name = open(), real.fresh "turns"
+      local a = assert(store:topic(name .. "a", { partitions = 2 }))
+      local b = assert(store:topic(name .. "b", { partitions = 2 }))
+      for _ = 1, 4 do assert(a:append(nil, "v") and b:append(nil, "v")) end
+      assert.same({ 2, 2 }, { a:latest(0), (b:latest(0)) })
+    end)
+
     it("is read from where a consumer was put last, whatever is said of where it was before", function()
       local topic, _, name = topic_of()
       for i = 1, 5 do topic:append("k", "v" .. i) end

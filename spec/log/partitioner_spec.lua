@@ -83,4 +83,12 @@ describe("the default partitioner", function()
       for p = 0, 2 do assert.is_true(topic:latest(p) > before[p]) end
     end
   end)
+
+  it("takes one turn for a record whose commit must first enlist its partition", function()
+    local _, store, topic = support.begin { partitions = 4 }
+    for p = 0, 3 do
+      assert(store:transaction(function(tx) tx:append(topic, nil, "v") end))
+      assert.equal(1, topic:latest(p))
+    end
+  end)
 end)

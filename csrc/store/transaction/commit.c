@@ -71,7 +71,7 @@ static int add_placement(sdm_transaction *tx, size_t record, const sdm_used_topi
 
 /* As in a plain append, a tombstone also goes wherever the key lived before. */
 static int place_record(sdm_transaction *tx, size_t index, int64_t now) {
-  const sdm_buffered_record *b = &SDM_ITEMS(sdm_buffered_record, tx->buffered)[index];
+  sdm_buffered_record *b = &SDM_ITEMS(sdm_buffered_record, tx->buffered)[index];
   const sdm_used_topic *u = topic_at(tx, b->topic);
   sdm_topic *t = u->topic;
   if (b->partition != SDM_ANY_PARTITION) {
@@ -80,6 +80,7 @@ static int place_record(sdm_transaction *tx, size_t index, int64_t now) {
   }
   sdm_record r = sdm_transaction_record(tx, b);
   int32_t home = sdm_topic_choose_partition(t, &r);
+  if (r.key_size < 0) b->partition = home; /* Another attempt must not take another turn. */
   int rc = add_placement(tx, index, u, home);
   bool deletes = r.value_size < 0 && r.key_size >= 0 && t->entry.earlier.count > 0;
   for (int32_t p = -1; rc == 0 && deletes;) {
