@@ -100,12 +100,21 @@ int sdm_bare_check_end(sdm_log *l, sdm_end *out) {
       "the segment is truncated or corrupt", l->dir, (long long)e.active_base, (long long)e.position, (long long)e.sealed_end, (long long)told);
 }
 
+/* The indexes are opened by name, so after a compaction they are those of another .log. */
+static bool is_replaced(const sdm_segment *s) {
+  char *path = sdm_segment_path(s->dir, s->base_offset, SDM_FILE_LOG, s->suffix);
+  int rc = path ? sdm_segment_check_name(s, path) : 0;
+  sdm_free(path);
+  return rc == SDM_NOT_FOUND;
+}
+
 int sdm_bare_check_cut(sdm_log *l, sdm_segment *s, int64_t size, int64_t next_offset) {
   for (int i = 0; i < PATIENCE; i++) {
     sdm_told told;
     int64_t max_timestamp = -1;
     if (i > 0) sdm_log_pause(i);
     sdm_segment_told(s, &told);
+    if (is_replaced(s)) return 0;
     int rc = told.latest.offset >= next_offset ? sdm_log_max_timestamp(l, s, &max_timestamp) : 0;
     if (rc < 0 || !sdm_told_more(&told, size, next_offset, max_timestamp)) return rc;
   }

@@ -39,4 +39,19 @@ describe("a read-only handle opened before the writers", function()
     assert.equal("a=1", support.words(read))
     assert.equal("a=1 b=2", support.words(topic:records()))
   end)
+
+  it("does not take a segment that was compacted under it for a truncated one", function()
+    local store = support.open(path)
+    local topic = assert(store:topic("c", { cleanup_policy = "compact" }))
+    for i = 1, 3 do
+      support.now = support.now + 1
+      assert(topic:append("k" .. i, "v") and topic:append("same", i) and topic:roll())
+    end
+    assert(store:close())
+    local read = support.open(path, { readonly = true }):topic("c"):records()
+    assert.equal(0, (read()))
+    store = support.open(path)
+    assert(store:topic("c"):compact { force = true } and store:close())
+    assert.matches("k2=v k3=v same=3$", support.words(read))
+  end)
 end)
