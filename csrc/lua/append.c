@@ -40,7 +40,9 @@ __attribute__((noinline)) static int append_one(lua_State *L, bool async) {
   if (rc == 0 && o.has_ttl) rc = sdm_sweep_enable(t->topic, now);
   if (rc == 0) rc = sdm_topic_append(t->topic, &r, o.partition, o.flags, now, &offset, &where);
   if (rc < 0) return sdml_fail(L, rc);
-  if (r.timestamp < now) sdml_check_age(L, t, sdml_oldest_timestamp(&r, 1, now), now);
+  /* Unsigned, so that unlimited retention fails this one test too. */
+  if ((uint64_t)(now - r.timestamp) > (uint64_t)t->topic->config.retention_ms)
+    sdml_check_age(L, t, sdml_oldest_timestamp(&r, 1, now), now);
   sdml_pushint(L, offset);
   sdml_pushint(L, where);
   return 2;

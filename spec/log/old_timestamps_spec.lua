@@ -25,6 +25,20 @@ describe("an append with an old timestamp", function()
     assert.equal(0, count(topic, nil, OLD) + count(topic, "v", { timestamp = -1 }))
   end)
 
+  it("is logged if it is in seconds, even while retention waits for a group", function()
+    local topic = support.topic { retention_groups = { "g" } }
+    assert.equal(1, count(topic, "v", { timestamp = 1700000000 }))
+  end)
+
+  it("is logged for a table's write", function()
+    for _, shared in ipairs { false, true } do
+      local _, store = support.topic { cleanup_policy = "compact,delete" }
+      local tbl = assert(store:table("t", { shared = shared }))
+      local lines = logged(function() assert(tbl:put("k", "v", OLD)) end)
+      assert.matches("appended with the timestamp 1000", table.concat(lines))
+    end
+  end)
+
   it("is logged once the config no longer keeps it", function()
     local topic = support.topic { cleanup_policy = "compact" }
     assert.equal(0, count(topic, "v", OLD))

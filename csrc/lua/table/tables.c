@@ -3,6 +3,7 @@
 #include "format/deadline.h"
 #include "lua/table/range.h"
 #include "os/thread.h"
+#include "lua_common/old_appends.h"
 #include "store/table/append.h"
 #include "store/table/cut.h"
 #include "store/table/sweep.h"
@@ -76,6 +77,8 @@ static int table_append(lua_State *L) {
   sdml_pushint(L, w.record.offset);
   sdml_pushint(L, w.partition);
   sdml_pushint(L, t->topic->entry.partitions);
+  if (m) sdml_map_count_own(m, status);
+  sdml_check_age(L, t, sdml_oldest_timestamp(&w.record, 1, now), now);
   if (!m) {
     sdml_pushint(L, w.record.timestamp);
     sdml_pushint(L, w.log_start);
@@ -83,7 +86,6 @@ static int table_append(lua_State *L) {
     return 6;
   }
   sdml_pushint(L, status);
-  sdml_map_count_own(m, status);
   if (status != SDM_DISK_FULL) return 4;
   sdml_pushint(L, w.record.timestamp);
   sdml_push_deadline(L, deadline);

@@ -191,8 +191,7 @@ static int transaction_add(lua_State *L) {
     rc = sdm_transaction_add(b->tx, t->topic, &r, o.partition, !lua_toboolean(L, 7), now);
   bool expires = rc == 0 && (o.has_ttl || (lua_toboolean(L, 8) && sdm_record_deadline(&r) != 0));
   if (expires) rc = sdm_sweep_enable(t->topic, now);
-  /* A table has a warning of its own. */
-  if (rc == 0 && !lua_toboolean(L, 8)) sdml_check_age(L, t, sdml_oldest_timestamp(&r, 1, now), now);
+  if (rc == 0) sdml_check_age(L, t, sdml_oldest_timestamp(&r, 1, now), now);
   return push_result(L, rc);
 }
 

@@ -14,11 +14,12 @@ local SECONDS = "; that looks like seconds, but timestamps are milliseconds: use
 ---@return boolean
 function old_appends.is_epoch_seconds(n) return n >= 1e8 and n < 1e10 end
 
--- The age at which a topic deletes a record, if the timestamp of its append alone decides that.
-local function retention_of(config)
+-- The age at which a topic deletes a record, if that is worth a warning.
+local function retention_of(config, is_seconds)
   if not config["cleanup.policy"]:find "delete" or config["retention.ms"] < 0 then return nil end
   if config["message.timestamp.type"] == "LogAppendTime" then return nil end
-  if retention_groups.of(config)[1] or (config["policy.script"] or "") ~= "" then return nil end
+  local may_be_kept = retention_groups.of(config)[1] or (config["policy.script"] or "") ~= ""
+  if may_be_kept and not is_seconds then return nil end
   return config["retention.ms"]
 end
 
@@ -40,7 +41,7 @@ function old_appends.report(life, topic, timestamp, now, may_wait)
   local line, is_seconds = APPENDED:format(name, timestamp), old_appends.is_epoch_seconds(timestamp)
   local config = may_wait and topic:config()
   if config then
-    local retention_ms = retention_of(config)
+    local retention_ms = retention_of(config, is_seconds)
     if not retention_ms or now - timestamp <= retention_ms then return retention_ms end
     line = line .. TOO_OLD:format(retention_ms)
   elseif not is_seconds then
