@@ -322,6 +322,10 @@ describe("the schema registry", function()
     local schemas = open({ url = url }, path):of("t", "value")
     assert(schemas:fetch(framed(3)))
     assert.equal('{"a":1}', decoded(schemas, framed(3, "\0\8\1")))
+
+    local source = support.path()
+    assert(support.open(source):topic("t", {}):append("k", framed(3, "\0\8\1")))
+    support.succeeded(command("copy", source, "t", path, "--registry", url))
   end)
 
   describe("with contexts", function()
@@ -401,6 +405,29 @@ describe("the schema registry", function()
       serve("/schemas/ids/1", { schema = B })
       local _, stderr = command("copy", path, "people", target, "--registry", url)
       assert.matches("reused", stderr)
+    end)
+
+    it("uses the default context's saved schema once the registry has deleted the id", function()
+      load "people"
+      for _, target in ipairs { ORDERS, "/schemas/ids/1" } do
+        serve(target, { error_code = 40403 }, { status = 404 })
+      end
+      assert.equal(PERSON, load "orders")
+    end)
+
+    it("does not keep the registry's fallback for a subject that it gets later", function()
+      serve(ORDERS, { schema = A, subject = "people-value" })
+      assert.equal(PERSON, load "orders")
+      serve(ORDERS, { schema = B, subject = ":.x:orders-value" })
+      assert.equal(ORDER, load "orders")
+    end)
+
+    it("copies during an outage if the target has the schema", function()
+      local source = path
+      path = support.path()
+      assert(open({ url = url }, path):of("orders", "value"):fetch(framed(1)))
+      serve(ORDERS, "", { status = 400 })
+      support.succeeded(command("copy", source, "orders", path, "--registry", url))
     end)
 
     it("reads a topic whose subject has another name", function()

@@ -23,6 +23,12 @@ return function(from, to, topic, target_topic)
     if not id or seen[part][id] then return end
     local source = from:of(topic, part)
     local schema, message, code = errors.catch(source.obtain, source, id)
+    -- The target may have it already, as after an import.
+    local target = to:of(target_topic, part)
+    local saved = code == "unavailable" and from.endpoint and target:find(id)
+    if saved and saved.registry == from.endpoint.name and target:owns(saved) then
+      schema, source.chosen[id] = saved, saved
+    end
     if schema and source:owns(schema) then
       schema = check.copy_with(schema, "used_for", to:of(target_topic, part).subject)
       if select(2, to:is_new(schema)) then source:check_apart(schema, to) end

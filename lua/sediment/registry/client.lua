@@ -116,6 +116,8 @@ function client.download(endpoint, id, scheduler, subject)
   local schema = get(session, ("/schemas/ids/%d"):format(id), subject)
   -- A URL that names a context is a registry of its own.
   local context = endpoint.url:find "/contexts/" and "" or bundle.split(schema.subject)
+  -- An answer for another subject is only the registry's fallback, and can change.
+  local is_own = not schema.subject or bundle.owner(schema) == subject
   if bundle.is_proto_text(schema) then schema = serialized(session, id, subject) end
   local query = "?deleted=true" .. (schema.type == "PROTOBUF" and "&format=serialized" or "")
   bundle.qualify(schema, context)
@@ -130,6 +132,7 @@ function client.download(endpoint, id, scheduler, subject)
     return found
   end)
   schema.id, schema.registry = id, endpoint.name
+  if not is_own then subject = nil end
   schema.subject, schema.used_for = subject and context .. subject, subject
   return schema
 end

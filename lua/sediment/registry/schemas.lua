@@ -158,7 +158,8 @@ function Schemas:is_new(schema)
   self.saved:refresh()
   local is_new, is_new_for_subject, owner = true, true, schema.used_for or schema.subject
   for _, other in ipairs(candidates(self, schema.id)) do
-    if bundle.conflicts(schema, other) and (schema.used_for or not is_garbled(other)) then
+    if bundle.conflicts(schema, other) and not is_garbled(other) then
+      if is_garbled(schema) and other.registry == schema.registry then return false, false end
       fail_for_conflict(schema, other)
     end
     if other.registry == schema.registry and bundle.same(schema, other) then
@@ -178,6 +179,14 @@ function Schemas:add(schema)
   return is_new
 end
 
+-- Before it deleted the id, the registry would have answered from its default context.
+local function saved_default(self, id)
+  for _, schema in ipairs(candidates(self, id)) do
+    local is_default = bundle.split(schema.subject) == ""
+    if is_default and schema.registry == self.endpoint.name then return schema end
+  end
+end
+
 local function download(self, id)
   local endpoint = self.endpoint or errors.fail("unavailable", NOT_SAVED:format(id))
   if core.monotonic_ms() > self.unknown_until then
@@ -187,6 +196,8 @@ local function download(self, id)
   local scheduler = self.saved.locate().scheduler
   local schema, message, code = errors.catch(client.download, endpoint, id, scheduler, self.subject)
   if schema then return schema end
+  local deleted = code == "invalid_record" and saved_default(self, id)
+  if deleted then return check.copy_with(deleted, "used_for", self.subject) end
   message = ("cannot fetch schema %d from %s: %s"):format(id, endpoint.url, message)
   if code == "invalid_record" then self.unknown[id] = message end
   return errors.fail(code, message)

@@ -13,7 +13,7 @@ local TEXT_MAX, SCHEMAS_MAX = 4 * 1024 * 1024, 1000
 local AS_LUA, AS_JSON, AS_FULL_JSON = 0, 1, 2 -- See csrc/lua/serde/decoder.c.
 local TITLES = { AVRO = "Avro", PROTOBUF = "Protobuf", JSON = "JSON" }
 local IMPORT = "; if the registry's descriptor is incomplete, as Karapace's is for a map field, "
-  .. "save protoc's with `sediment schemas --import`"
+  .. "save protoc's with `sediment schemas --import FILE --registry URL`, and restart"
 
 ---@class sediment.serde.schema
 ---@field type? "AVRO"|"PROTOBUF"|"JSON" "AVRO" by default, as in the registry
