@@ -48,8 +48,11 @@ local function note(key, value)
   -- A change of the primary key is a deletion and an insertion with one LSN.
   local old_key = op == "c" and last.op == "d" and lsn and lsn == last.lsn and last.key or nil
   seen[key] = value and seen[key] or {}
-  last = { key = key, op = op, lsn = lsn, old_key = old_key, is_new = not seen[key][id] }
+  local is_known = seen[key][id] or lsn and lsn < (seen[key].lsn or 0)
+  last = { key = key, op = op, lsn = lsn, old_key = old_key, is_new = not is_known }
   seen[key][id] = true
+  -- A transaction that commits after a snapshot may have a lower LSN than that.
+  if last.is_new and op ~= "r" then seen[key].lsn = lsn end
 end
 for _, key, value in events:records() do note(key or "", value) end
 
@@ -84,6 +87,7 @@ print(("%d events: %d applied, %d known already"):format(count, applied, count -
 
 local mirror = check(sediment.mirror {
   source = store, topic = "customer_events", target = store, target_topic = "customers",
+  dead_letter = "customer_rejects",
   changelog = "debezium", source_id = "cdc", -- With an id, the target may have other records.
 })
 check(mirror:wait())

@@ -102,6 +102,18 @@ describe("an example", function()
     says(scripts.sediment(directory, "get", "customers", "1", "--store", "store"), row)
   end)
 
+  it("cdc.lua skips an older event, and continues after one that it cannot apply", function()
+    local function apply(id, lsn, name)
+      local event = '{"key":{"id":%d},"value":{"op":"u","source":{"lsn":%d},'
+        .. '"after":{"name":"%s","country":"PT"}}}'
+      require("disk").write(directory .. "/events", event:format(id, lsn, name))
+      return (scripts.run(directory, scripts.root .. "/examples/cdc.lua", "store", "events"))
+    end
+    apply(2, 20, "__debezium_unavailable_value")
+    says(apply(1, 30, "new"), "  1  new")
+    says(apply(1, 10, "old"), "  1  new")
+  end)
+
   it("cdc.lua continues in a store that has whole events as its rows", function()
     local store = assert(require("sediment").open(directory .. "/store"))
     local topic = assert(store:topic("customers", { cleanup_policy = "compact" }))
