@@ -53,6 +53,15 @@ describe("a commit in a dropped topic", function()
     assert.equal(1, (other:committed("old", 0)))
   end)
 
+  it("is kept for a member that comes every day and finds no new record", function()
+    drop {}
+    for _ = 1, 10 do
+      assert(join("old"):close())
+      assert.equal(0, expired_after(1))
+    end
+    assert.equal(1, expired_after(6))
+  end)
+
   it("is kept for a group of retention.groups", function()
     drop { retention_groups = { "g" } }
     assert.equal(0, expired_after(30))

@@ -440,3 +440,18 @@ it("log nothing if they begin or seek after deleted records", function()
     end))
   end)
 end)
+
+it("log such deleted records once, even if a loop finds none after them", function()
+  local topic, store, name = filled(1, 5)
+  local options = { topics = { name }, group = contract.fresh "g" }
+  local consumer = assert(store:consumer(options))
+  assert(consumer:commit { [name] = { [0] = 1 } } and consumer:close() and topic:delete_records(5))
+  contract.settle(store)
+  assert.equal(1, #logged(function()
+    for _ = 1, 2 do
+      consumer = assert(store:consumer(options))
+      assert.is_nil(consumer:records { commit_every = 100 }())
+      assert(consumer:close())
+    end
+  end))
+end)

@@ -112,7 +112,11 @@ function Consumer:records(options)
       return backend:read_ahead(max, wait_ms, leases)
     end,
     count_leased = function(count) backend:count_leased(count) end,
-    commit = function() return backend:commit(backend:moved()) end,
+    has_skipped = function() return backend.has_skipped end,
+    commit = function()
+      backend.has_skipped = false
+      return backend:commit(backend:moved())
+    end,
     refresh = function() return backend:refresh() end,
     await_rebalance = backend.await_rebalance and function() return backend:await_rebalance() end,
   })

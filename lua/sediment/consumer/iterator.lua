@@ -18,6 +18,7 @@ local NO_PLACE = {} -- absorbs the position when the backend has already advance
 --- advances. Returned records become false in the list, and the backend empties the list to take
 --- the rest back. With `leases`, it may return one record, and `list.lease` for the rest.
 ---@field count_leased? fun(count: integer) reports the records that a lease has returned
+---@field has_skipped? fun(): boolean? whether it has passed deleted records since the last commit
 ---@field commit fun(): ...
 ---@field refresh fun(): ...
 ---@field follows? boolean
@@ -62,7 +63,8 @@ return function(every, timeout_ms, of)
     local max = math.max(1, math.min(AHEAD_MAX, streak - WARM_UP))
     read(0, every and math.min(max, every - uncommitted) or max)
     if not list[1] then
-      commit_from(1)
+      local has_skipped = of.has_skipped and of.has_skipped()
+      commit_from(has_skipped and 0 or 1)
       if timeout_ms > 0 then read(timeout_ms, 1) end
       while not list[1] and await_rebalance and must(await_rebalance()) do read(0, 1) end
     end

@@ -13,6 +13,7 @@ local DELETED = "sediment: warning: %s-%d: offsets %.0f to %.0f were deleted bef
 ---@param from integer the first deleted offset
 ---@param log_start integer
 function skipped.log(backend, topic, p, from, log_start)
+  backend.has_skipped = true
   if backend.reports_skipped then return end
   local reader = backend.group and "group " .. check.shown(backend.group) or "a consumer"
   local place = backend.reset == "latest" and "the log end" or "the log start"
