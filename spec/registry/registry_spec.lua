@@ -430,6 +430,14 @@ describe("the schema registry", function()
       support.succeeded(command("copy", source, "orders", path, "--registry", url))
     end)
 
+    it("reads on a full disk with a schema that was saved without a subject", function()
+      assert(open({ url = url }, path):fetch(framed(1)))
+      local schemas = open({ url = url }, path)
+      function schemas.saved.add() require("sediment.base.errors").fail("disk_full", "full") end
+      assert(schemas:of("people", "value"):fetch(framed(1)))
+      assert.equal("disk_full", code_of(schemas:of("orders", "value"):fetch(framed(1))))
+    end)
+
     it("reads a topic whose subject has another name", function()
       serve(ORDERS, { error_code = 40403 }, { status = 404 })
       assert.equal(PERSON, load "orders")

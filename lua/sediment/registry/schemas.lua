@@ -248,7 +248,9 @@ end
 local function adopt(self, schema)
   self.outage.has_warned = false
   self:check_apart(schema, self)
-  self:add(schema)
+  local _, message, code = errors.catch(self.add, self, schema)
+  local lacks_only_subject = code == "disk_full" and not self:is_new(schema)
+  if code and not lacks_only_subject then errors.fail(code, message) end
   self.chosen[schema.id], self.codecs[schema.id] = schema, nil
   self.trusted[schema.id] = core.monotonic_ms() + TRUSTED_MS
 end
