@@ -106,11 +106,13 @@ end
 ---@param command string
 ---@param config table<string, any>
 ---@param oldest? integer the oldest timestamp that was loaded
+---@return true? has_warned
 function notices.expired(command, config, oldest)
   local ms = config["cleanup.policy"]:find "delete" and config["retention.ms"] or -1
   if not oldest or ms < 0 or os.time() * 1000 - oldest <= ms then return end
   text.complain(command, "warning: some records are older than retention.ms and will be deleted; "
     .. "to keep them, run `sediment topics TOPIC --set retention.ms=-1`")
+  return true
 end
 
 return notices

@@ -4,7 +4,6 @@ local core = require "sediment.core"
 local errors = require "sediment.base.errors"
 local formats = require "sediment.command.formats"
 local meter = require "sediment.command.meter"
-local notices = require "sediment.command.notices"
 local overdue = require "sediment.command.overdue"
 local placeholder = require "sediment.command.placeholder"
 local registry_option = require "sediment.command.registry"
@@ -151,7 +150,6 @@ local function run(store, given, file)
   end
   local disorder = sink.moved_keys:warning() or sink.order:warning()
   if disorder then text.complain("sediment produce", "warning: " .. disorder) end
-  notices.expired("sediment produce", sink.config, sink.oldest)
   local summary = ("%s appended to %s"):format(text.count(sink.count, "record"), given.topic)
   if sink.count > 0 and (problem or sink.has_advised) then
     local advice = problem and "leave their rows out when you load the rest"

@@ -4,6 +4,7 @@ local core = require "sediment.core"
 local errors = require "sediment.base.errors"
 local formats = require "sediment.command.formats"
 local MovedKeys = require "sediment.command.produce.moved_keys"
+local notices = require "sediment.command.notices"
 local old_appends = require "sediment.api.old_appends"
 local Order = require "sediment.command.produce.order"
 local text = require "sediment.command.text"
@@ -18,7 +19,7 @@ local text = require "sediment.command.text"
 ---@field row_limit integer in bytes; bounds the memory that malformed input can take
 ---@field line? integer of the row that is being processed
 ---@field count integer acknowledged records
----@field oldest? integer timestamp
+---@field oldest? integer timestamp; 0 once it has been warned about
 ---@field order sediment.row_order
 ---@field moved_keys sediment.moved_keys
 ---@field has_milliseconds? boolean a timestamp was read as such
@@ -161,8 +162,9 @@ function Sink:append(key, value, timestamp, headers)
     enable_expiry(self, headers)
   end
   options.timestamp, options.headers, options.ttl = timestamp, headers, value and given.ttl
-  if timestamp and timestamp >= 0 then
-    self.oldest = math.min(self.oldest or timestamp, timestamp)
+  if timestamp and timestamp >= 0 and timestamp < (self.oldest or math.huge) then
+    local has_warned = notices.expired("sediment produce", self.config, timestamp)
+    self.oldest = has_warned and 0 or timestamp
   end
   if not self.is_synchronous then return send(self, key, value) end
   must(self.topic:append(key, value, options))
