@@ -29,7 +29,8 @@ describe("nginx's event loop", function()
 
   after_each(function()
     nginx:signal "TERM"
-    nginx.pipe:read "*a"
+    -- The master outlives its workers, and may have replaced one that has exited.
+    scripts.shell(("while [ -e '%s/nginx.pid' ]; do sleep 0.02; done"):format(nginx.folder))
     nginx:stop()
     support.cleanup()
   end)
