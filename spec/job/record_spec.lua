@@ -259,4 +259,19 @@ describe("a job with tables", function()
     local function on_corrupt() error { code = "mine", message = "no skipping" } end
     fails("mine", "no skipping", counter { on_corrupt = on_corrupt })
   end)
+
+  it("spreads the batches without a key of its short runs", function()
+    local real, out = assert(store:topic("out", { partitions = 4 })), nil
+    local script = counter {
+      init = function(_, own) out = assert(own:topic "out") end,
+      on_record = function() assert(out:append_batch { { value = "v" } }) end,
+    }
+    for runs = 1, 30 do
+      append(0)
+      assert(drain(script))
+      local longest = math.max(real:latest(0), real:latest(1), real:latest(2), (real:latest(3)))
+      if longest < runs then return end
+    end
+    error "every run has used the same partition"
+  end)
 end)

@@ -91,4 +91,12 @@ describe("the default partitioner", function()
       assert.equal(1, topic:latest(p))
     end
   end)
+
+  it("takes no turn to find out where a durable append will go", function()
+    local topic = support.topic { partitions = 4 }
+    for p = 0, 3 do
+      assert.equal(p, (require("sediment.core").next_partition(topic, nil)))
+      assert.equal(p, select(2, topic:append(nil, "v")))
+    end
+  end)
 end)

@@ -126,11 +126,12 @@ static int begin_open(lua_State *L) { return sdml_store_open_by(L, push_opening)
 static int next_partition(lua_State *L) {
   size_t size;
   const char *key = luaL_optlstring(L, 2, NULL, &size);
+  bool takes_turn = lua_toboolean(L, 3);
   sdm_topic *t = sdml_topic_check(L, 1)->topic;
   if (sdm_topic_check(t) < 0) return 0;
   sdm_record r = {.key = (const void *)key, .key_size = key ? (int32_t)size : -1};
   sdml_pushint(L, sdm_topic_choose_partition(t, &r));
-  if (!key && !lua_toboolean(L, 3)) t->round_robin--;
+  if (!key && !takes_turn) t->round_robin--;
   lua_pushboolean(L, t->entry.earlier.count > 0);
   return 2;
 }

@@ -70,8 +70,10 @@ local function partition_of(self, records)
     end
     found = p
   end
-  self.batches = self.batches + 1
-  return found or self.batches % count
+  if found then return found end
+  -- The first turn is random, because a run may append only one batch.
+  self.turn = (self.turn or tonumber(core.random_id():sub(1, 4), 16)) + 1
+  return self.turn % count
 end
 
 -- Returns an unknown field of a batch's record, or its type if it is no table.
@@ -178,7 +180,7 @@ function Store:topic(name, ...)
   else real, message, code = self.real:topic(name, ...) end
   if not real then return nil, message, code end
   local target = self.outbox:target(name, real)
-  local topic = { real = real, outbox = self.outbox, target = target, append = append, batches = 0 }
+  local topic = { real = real, outbox = self.outbox, target = target, append = append }
   return setmetatable(topic, TopicClass)
 end
 
