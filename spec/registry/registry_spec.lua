@@ -413,6 +413,8 @@ describe("the schema registry", function()
         serve(target, { error_code = 40403 }, { status = 404 })
       end
       assert.equal(PERSON, load "orders")
+      serve(ORDERS, { schema = B, subject = ":.x:orders-value" })
+      assert.equal(ORDER, load "orders")
     end)
 
     it("does not keep the registry's fallback for a subject that it gets later", function()

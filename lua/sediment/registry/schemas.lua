@@ -197,7 +197,7 @@ local function download(self, id)
   local schema, message, code = errors.catch(client.download, endpoint, id, scheduler, self.subject)
   if schema then return schema end
   local deleted = code == "invalid_record" and saved_default(self, id)
-  if deleted then return check.copy_with(deleted, "used_for", self.subject) end
+  if deleted then return check.copy_with(deleted, "used_for", nil) end
   message = ("cannot fetch schema %d from %s: %s"):format(id, endpoint.url, message)
   if code == "invalid_record" then self.unknown[id] = message end
   return errors.fail(code, message)
