@@ -17,6 +17,7 @@ local reuse = require "sediment.consumer.reuse"
 ---@field group? string
 ---@field life { closed: boolean } the state of the store
 ---@field scheduler sediment.scheduler
+---@field has_skipped? boolean see consumer/skipped.lua
 ---@field last_count? integer the records of the previous poll, if polls can yield
 ---@field call fun(self, method: string, wait_ms: number, f: function, ...): ... runs f(self, ...)
 ---@field refresh fun(self): ... applies changes of the assignment

@@ -133,7 +133,7 @@ function position.from_captures(offset, topic_id, floor, first, digest, others)
   if others ~= "" then
     at.fingerprints = position.decode_fingerprints(first .. ":" .. digest .. others)
   elseif first ~= "" and digest ~= "" then
-    at.fingerprints[1] = { offset = tonumber(first), digest = digest }
+    at.fingerprints[1] = { offset = tonumber(first) --[[@as integer]], digest = digest }
   end
   return at
 end
