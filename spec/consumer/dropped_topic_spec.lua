@@ -62,6 +62,23 @@ describe("a commit in a dropped topic", function()
     assert.equal(1, expired_after(6))
   end)
 
+  it("is kept for such a member if it never meets the others", function()
+    drop {}
+    for _ = 1, 10 do
+      assert(consumer:close() and join("old"):close())
+      consumer = join "kept"
+      assert.equal(0, expired_after(1))
+    end
+  end)
+
+  it("is kept for a week after a member that was idle for longer has left", function()
+    drop {}
+    local idle = join "old"
+    assert.equal(0, expired_after(30))
+    assert(idle:close())
+    assert.same({ 0, 1 }, { expired_after(6), expired_after(1) })
+  end)
+
   it("is kept for a group of retention.groups", function()
     drop { retention_groups = { "g" } }
     assert.equal(0, expired_after(30))

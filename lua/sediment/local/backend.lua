@@ -401,18 +401,7 @@ end
 local function on_joined(self, members)
   if queue_commit.topics(self.commits:all())[1] or group.has_subscriber(members, false) then fail("exists", IS_QUEUE, self.group) end
   self.commits:note_empty(false)
-end
-
--- Commits in a topic without readers expire by their age. In a quiet topic, they may be much older
--- than its last reader's departure.
-local function renew_unread(self, members)
-  for _, name in ipairs(self.topics) do
-    local commits, list = not group.reads(members, name) and self.commits:all()[name], {}
-    for p, commit in pairs(commits or {}) do
-      commit.topic, commit.partition, list[#list + 1] = name, p, commit
-    end
-    if list[1] then self.commits:put(list) end
-  end
+  errors.catch(groups.renew, self.commits, self.topics)
 end
 
 -- store:consumer{...}; described in sediment/types.lua.
@@ -441,7 +430,7 @@ local function open(store, options)
     count_of = function(name) return Share.count_of(self, name) end,
     joined = function(members) return on_joined(self, members) end,
     emptied = function() return self.commits:note_empty(true) end,
-    left = function(members) errors.catch(renew_unread, self, members) end,
+    left = function() errors.catch(groups.renew, self.commits, self.topics) end,
   })
   -- The first commit would sync, perhaps in a call that yields, and with the group locked.
   if self.life.scheduler then self.commits:prepare() end

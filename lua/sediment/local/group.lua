@@ -256,7 +256,7 @@ end
 
 --- Joins a group as one more member that wants these topics. `hooks`: count_of(topic) tells how many partitions a topic has, 0 when it is
 --- missing; joined(members) and emptied() run under the group's lock when this one has come, and when it goes and nobody is left.
---- If others are, the optional left(members) runs instead.
+--- If others are, the optional left() runs instead.
 function group.join(store, name, topics, hooks)
   local roster = must(core.roster(store, name))
   local self = setmetatable({
@@ -333,7 +333,7 @@ local function say_good_bye(self, roster)
     self.hooks.emptied()
     return must(roster:remove())
   end
-  if self.hooks.left then self.hooks.left(alive) end
+  if self.hooks.left then self.hooks.left() end
   local topics = divide(alive, before, function(topic) return self.counts[topic] or count_owners(before[topic]) end)
   write_if_changed(self, roster, text, alive, topics)
 end

@@ -182,6 +182,22 @@ local function expire_unsubscribed(store, commits, members, now, keep_ms)
   return count(due)
 end
 
+--- Saves that a member reads these topics, by repeating their commits that are a day old (with the
+--- default retention). Otherwise those of a quiet topic would expire as soon as it leaves. Call it
+--- under the group's lock.
+function groups.renew(commits, topics)
+  local store, all, list = commits.store, commits:all(), {}
+  if offsets.has_permanent(all) then return end
+  local horizon = core.now(store) - core.option(store, "offsets.retention.minutes") * MINUTE / 7
+  for _, name in ipairs(topics) do
+    for p, commit in pairs(all[name] or {}) do
+      commit.topic, commit.partition = name, p
+      if commit.timestamp <= horizon then list[#list + 1] = commit end
+    end
+  end
+  if list[1] then commits:put(list) end
+end
+
 -- How many offsets of one group went.
 local function expire_group(store, name, g, now, keep_ms, spares_running)
   if offsets.is_permanent(store, name) or not may_be_due(g, now, keep_ms) then return 0 end
