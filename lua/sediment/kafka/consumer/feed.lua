@@ -275,14 +275,19 @@ local function poll(self, max, timeout_ms)
   end
 end
 
+-- librdkafka resets a member's position. Without a group, places.lua does.
+local function report_skipped(self)
+  for topic, p, from, start in self.source.skipped, self.source do
+    self.on_skipped(topic, p, from, start)
+  end
+end
+
 --- Records, up to `max`; an empty list when none came in time. Any question on the way may be the one that finds a topic deleted.
 function Feed:poll(max, timeout_ms, one_place)
   self:take_back()
   self.one_place, self.poll_ms = one_place, core.monotonic_ms()
   local list, message, code = errors.catch(poll, self, max, timeout_ms)
-  for topic, p, from, start in self.source.skipped, self.source do
-    self.on_skipped(topic, p, from, start)
-  end
+  if self.group then report_skipped(self) end
   if not Places.MISSING[code] then return must(list, message, code) end
   for topic in pairs(self.wanted) do self:drop_if_deleted(topic) end
   self:report_deletion "untold"
