@@ -225,7 +225,8 @@ it("logs a timestamp only once it is older than the retention", function()
   local now, day_ms = os.time() * 1000, 86400000
   local topic = contract.topic({ retention_ms = "30d" }, { clock = function() return now end })
   local function lines_at(days)
-    return logged(function() assert(topic:append("k", "v", { timestamp = now - days * day_ms })) end)
+    local options = { timestamp = now - days * day_ms }
+    return logged(function() assert(topic:append("k", "v", options)) end)
   end
   assert.same({}, lines_at(29))
   assert.matches("older than retention.ms %(2592000000%).* at once$", lines_at(31)[1])

@@ -44,7 +44,8 @@ static int overlaps(const sdm_adoption *a, const sdm_segment *s, int64_t end, in
                   (long long)s->base_offset, (long long)end - 1, (long long)next_base);
 }
 
-static int was_cut(const sdm_adoption *a, const sdm_segment *s, int64_t position, const char *evidence) {
+static int was_cut(const sdm_adoption *a, const sdm_segment *s, int64_t position,
+                   const char *evidence) {
   return sdm_fail(SDM_CORRUPT, "%s/%020lld.log is truncated: it ends at byte %lld, but its %s past the end; nothing was imported; "
       "take the directory from another replica", a->from, (long long)s->base_offset, (long long)position, evidence);
 }

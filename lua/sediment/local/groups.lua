@@ -208,7 +208,9 @@ local function expire_group(store, name, g, now, keep_ms, spares_running)
     commits:forget(g.stale)
     local stale = count(g.stale)
     if awaited then return stale end
-    if members == 0 then return stale + expire_commits(commits, now, keep_ms_of(store, g, keep_ms)) end
+    if members == 0 then
+      return stale + expire_commits(commits, now, keep_ms_of(store, g, keep_ms))
+    end
     if spares_running or not alive then return stale end
     return stale + expire_unsubscribed(store, commits, alive, now, keep_ms)
   end)
