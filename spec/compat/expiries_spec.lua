@@ -75,6 +75,15 @@ local function describe_fixture(archive, has_marks)
     assert.equal("b", deletions("relayed", "new"))
   end)
 
+  it("knows such an expiry in a topic with LogAppendTime and without key.expiry", function()
+    local topic = assert(store:topic("relayed", { message_timestamp_type = "LogAppendTime" }))
+    require("sediment.topic.unmarked_expiries").expect(topic, 0)
+    local headers = { { "sediment.expires", ("%d"):format(WRITTEN - 1000) } }
+    assert(topic:append("a", "a", { headers = headers }))
+    assert(topic:append("a", nil) and topic:append("b", nil))
+    assert.equal("b", deletions "relayed")
+  end)
+
   it("offers later deletions that look like expiries, also after a restart", function()
     local plain, compacted = assert(store:topic "plain"), assert(store:topic "compacted")
     assert(plain:append("e", "e", { ttl = 1000 }))

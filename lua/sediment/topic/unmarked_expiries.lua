@@ -36,6 +36,15 @@ function unmarked.are_possible(topic, p, offset)
   return offset < marked_from or receives_unmarked
 end
 
+--- Whether a mirror or a copy may deliver some to a local partition.
+---@param topic any
+---@param p integer
+---@return boolean
+function unmarked.may_receive(topic, p)
+  local _, receives_unmarked = marks_of(topic, p)
+  return receives_unmarked
+end
+
 --- The offset before which an earlier release has written a local partition.
 ---@param topic any
 ---@param p integer

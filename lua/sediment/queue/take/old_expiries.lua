@@ -92,8 +92,9 @@ end
 -- The value may be in another partition, or before the place where the cursor began. Searching a
 -- tier would download it.
 local function needs_index(state, tombstone)
-  if not state.has_expiry or state.config["remote.storage.enable"] then return false end
-  return is_possible(state, tombstone)
+  if state.config["remote.storage.enable"] then return false end
+  if state.has_expiry then return is_possible(state, tombstone) end
+  return unmarked.may_receive(state.topic, tombstone.partition)
 end
 
 --- Whether `read_more` must come before `includes` can decide about an unmarked tombstone.
