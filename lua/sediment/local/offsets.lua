@@ -359,6 +359,7 @@ end
 
 --- Takes back all commits, and the group's own record; or those of { topic = { [partition] = commit } }, if they have not changed since.
 function Commits:forget(given)
+  if given and not next(given) then return true end
   local state = current(self)
   if not state then return true end
   local records = {}

@@ -30,7 +30,7 @@ return function(from, to, topic, target_topic)
       schema, source.chosen[id] = saved, saved
     end
     if schema and source:owns(schema) then
-      schema = check.copy_with(schema, "used_for", to:of(target_topic, part).subject)
+      schema = check.copy_with(schema, "used_for", target.subject)
       if select(2, to:is_new(schema)) then source:check_apart(schema, to) end
     end
     local is_unknown = code == "invalid_record" or code == "unavailable" and not from.endpoint
