@@ -34,7 +34,7 @@ describe("a consumer", function()
     end)
 
     it("when a hook raises in the middle, as that of Ctrl-C does", function()
-      for _ = 1, 400 do topic:append("k", "v", { partition = 0 }) end
+      for _ = 1, 4000 do topic:append("k", "v", { partition = 0 }) end
       local c = consumer { group = "g" }
       local delivered, n = 0, 0
       local function protected_calls()
@@ -44,8 +44,8 @@ describe("a consumer", function()
         end
         return count
       end
-      local outside = protected_calls() + 1
-      for steps = 50, 6000, 431 do
+      local outside = protected_calls() + 2 -- The one below, and the one that converts failures.
+      for steps = 1, 2000 do
         local list
         local ok = pcall(function()
           debug.sethook(function()
@@ -54,7 +54,7 @@ describe("a consumer", function()
             debug.sethook()
             error("interrupted", 0)
           end, "", steps)
-          list = c:poll { max = 10 }
+          list = c:poll { max = 2 }
           debug.sethook()
         end)
         debug.sethook()
@@ -62,6 +62,7 @@ describe("a consumer", function()
       end
       assert.truthy(n > 0 or jit)
       assert.equal(delivered, c:position("t", 0))
+      assert.equal(4000 - delivered, #c:poll { max = 4000 })
     end)
   end)
 

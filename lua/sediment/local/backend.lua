@@ -46,11 +46,12 @@ local function reshare(self, assignment)
       if numbers[p] then
         local share = before[p]
         if not share or share.number ~= numbers[p] then share = Share.new(topic, p, numbers[p]) end
-        before[p] = before[p] ~= share and before[p] or nil
         mine[p], shares[#shares + 1] = share, share
       end
     end
-    for _, share in pairs(before) do Share.drop_reader(share) end
+    for p, share in pairs(before) do
+      if mine[p] ~= share then Share.drop_reader(share) end
+    end
     by_topic[topic] = mine
   end
   self.shares, self.by_topic = shares, by_topic
@@ -226,8 +227,10 @@ local function finish(self, witnesses, ok, ...)
     elseif polled then claims.note(polled, share.topic, share.partition, position) end
   end
   if released then released:release() end
-  if not ok then error(..., 0) end
-  return ...
+  if ok then return ... end
+  -- An interrupt or a lack of memory may have left the schedule half changed.
+  if type((...)) == "string" then self.fresh = true end
+  error(..., 0)
 end
 
 local function read_once(self, ...) return finish(self, claims.begin(self.life, self), pcall(poll, self, ...)) end
