@@ -39,7 +39,7 @@ local function script(case, records, draw)
         size_ms = case.size, step_ms = case.step, grace_ms = case.grace,
         on_late = function(r) assert(late:append(r.key, r.value)) end,
         on_close = function(key, list, start)
-          assert(out:append(("%06d%s"):format(start, key), table.concat(list, ",")))
+          assert(out:append(("%06d%s"):format(start, key), table.concat(list, ",", 2)))
           if draw(3) == 0 then sometimes_fail() end
         end,
       }))
@@ -47,7 +47,7 @@ local function script(case, records, draw)
     on_record = function(r)
       assert(counts:incr(r.key, 1, { init = 0 }))
       window:add(r.key, r, function(list)
-        list = list or {}
+        list = list or { case.padding } -- A large value stays decoded.
         list[#list + 1] = r.value
         return list
       end)
@@ -67,6 +67,7 @@ describe("windows equal their model", function()
       end
       local store, input = fixture.begin()
       local case = { step = 10 + draw(50), grace = draw(3) * 20, checkpoint = seed % 4 == 0 }
+      case.padding = ("x"):rep(({ 0, 490, 600 })[seed % 3 + 1])
       case.size = case.step + draw(2) * draw(100)
       local records, time = {}, 1000
       for _ = 1, 4 do

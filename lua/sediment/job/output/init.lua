@@ -134,6 +134,7 @@ end
 --- Whether there is output that only a commit makes visible.
 ---@return boolean
 function Output:has_output()
+  if self.windows.cache.entries[1] then return true end
   return has_writes(self.outbox) or next(self.state_topics.deleted) ~= nil
 end
 
@@ -175,6 +176,7 @@ function Output:prepare_commit()
     errors.fail("script", outbox.lost_write)
   end
   unchecked_errors.report(outbox, self.run.notify)
+  self.windows.cache:flush()
   self.windows:note_activity()
   coalescing.apply(outbox)
   collect_history(self)
@@ -217,6 +219,7 @@ end
 function Output:after_commit()
   local _, message, code = errors.catch(conditions.verify_committed, self.outbox)
   self.outbox:clear()
+  self.windows.cache:note_commit()
   self.length, self.bytes = 0, 0
   self.full, self.is_tight = math.max(self.full, self.least_full), false
   disk.after_commit(self)
@@ -245,12 +248,13 @@ function Output:roll_back()
 end
 
 --- Discards the output after any other failure. If a call's output did not fit because of earlier
---- output, the run can begin again, and then commits before that call.
+--- output, the run can begin again, and then commits before that call. It also begins again
+--- without the cache of its windows.
 ---@param code string
----@return boolean can_split
+---@return boolean can_begin_again
 ---@return string? lost_topic why the job must start again
 function Output:recover(code)
-  local size = self.retry_at
+  local size, has_diverged = self.retry_at, self.windows.cache.has_diverged
   self.full, self.is_tight = size or self.full, size ~= nil
   discard(self)
   local _, reason, outcome
@@ -260,7 +264,7 @@ function Output:recover(code)
   if outcome == "policy" then errors.fail(outcome, reason) end
   self.state_topics.marks = {}
   if outcome == "resync" then return false, reason end
-  return size ~= nil
+  return size ~= nil or has_diverged
 end
 
 -- ---- the script's functions ----
@@ -291,7 +295,7 @@ end
 ---@return function
 function Output:wrap_on_record(on_record)
   local outbox, borrowed, windows = self.outbox, self.outbox.borrowed, self.windows
-  local has_key, notify = self.run.script.key ~= nil, self.run.notify
+  local has_key, notify, cache = self.run.script.key ~= nil, self.run.notify, windows.cache
   return function(record, state)
     local bytes = outbox.bytes
     if bytes >= self.full or self.retry_at or windows.is_due then stop_for_commit(self) end
@@ -300,7 +304,7 @@ function Output:wrap_on_record(on_record)
     if outbox.unchecked then unchecked_errors.report(outbox, notify) end
     if borrowed.short then borrowed:end_call() end
     outbox.edit_count, outbox.may_edit = 0, not (outbox.has_callbacks or has_key)
-    windows.headers = record.headers or false
+    windows.headers, cache.index = record.headers or false, cache.index + 1
     outbox.has_new_write = false
     on_record(record, state)
     if outbox.has_new_write or outbox.edit_count > 0 then self.history.wrote = true end
@@ -311,8 +315,9 @@ end
 --- Is called when that function has raised. Returns whether the record has failed.
 ---@return boolean
 function Output:undo_record()
-  coalescing.undo(self.outbox)
   local has_failed = not self.stopped
+  if has_failed then self.windows.cache:undo_record() end
+  coalescing.undo(self.outbox)
   if has_failed then self.outbox:truncate(self.length, self.bytes) end
   self.stopped = false
   collect_history(self) -- An inexact replay is no failure of the record.

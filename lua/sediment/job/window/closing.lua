@@ -1,6 +1,7 @@
 -- The open windows of one run, and when they are closed: by the watermark or by `idle_ms`. The
 -- watermark is in the table, so a commit may fall between any two calls of on_close.
 local Contents = require "sediment.job.window.contents"
+local ValueCache = require "sediment.job.window.value_cache"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
 local ends = require "sediment.job.input.ends"
@@ -25,8 +26,9 @@ local ORPHANED = "topic '%s' has windows, but group '%s' has no commits, so reco
 ---@field run sediment.job.run
 ---@field outliers sediment.window.outliers
 ---@field list table[]
+---@field cache sediment.window.value_cache
 ---@field has_begun boolean `init` has returned
----@field is_due boolean some windows may be complete, and must close before the next record
+---@field is_due boolean before the next record, windows may have to close or the cache be flushed
 ---@field headers? table[]|false of the last input record
 ---@field clock number the latest reading of the store's clock
 ---@field try function the script's method, which a host may wrap
@@ -40,11 +42,15 @@ Set.__index = Set
 function Set.new(run, outbox)
   local self = { run = run, outbox = outbox, list = {}, has_begun = false, is_due = false }
   self.clock, self.try = -math.huge, run.script.try
+  self.cache = ValueCache.new(self)
   return setmetatable(self, Set)
 end
 
 --- Call it before `init` runs again.
-function Set:forget() self.list, self.has_begun, self.is_due = {}, false, false end
+function Set:forget()
+  self.list, self.has_begun, self.is_due = {}, false, false
+  self.cache:discard()
+end
 
 --- store:window
 ---@param store table the job's
@@ -64,7 +70,7 @@ function Set:open(store, name, given)
   end
   self.run.output:fence() -- The windows are read only once.
   local of_job, message, code = store:kv(name, TABLE)
-  if of_job then window.contents, message, code = Contents.new(of_job, window.format) end
+  if of_job then window.contents, message, code = Contents.new(of_job, window.format, self.cache) end
   if not window.contents then return nil, message, code end
   local header = window.contents:header()
   window.job = core.digest("", { { value = self.run.options.group } })
@@ -163,6 +169,7 @@ end
 --- Calls one on_close, or else clears `is_due` and returns false.
 ---@return boolean
 function Set:close_next()
+  self.cache:flush()
   for _, window in ipairs(self.list) do
     local may_have = window.is_due or window.closing[window.at]
     if may_have and close_one(self, window) then return true end

@@ -39,6 +39,9 @@ local EDITED = "add: fold has changed the record, which other windows and on_lat
 ---@field table sediment.job.table
 ---@field decode function
 ---@field encode function
+---@field is_json boolean
+---@field cache sediment.window.value_cache
+---@field cached table<string, sediment.window.cached_value> its entries, by stored key
 ---@field last_end? integer with `last_prefix`: most records are in the window of the previous one
 ---@field last_prefix? string
 ---@field fetched_offset? integer of the header's record, whose own headers are `fetched`
@@ -55,19 +58,24 @@ end
 
 ---@param of_job sediment.job.table without a format
 ---@param name string the format of the values
+---@param cache sediment.window.value_cache
 ---@return sediment.window.contents?, string?, string?
-function Contents.new(of_job, name)
+function Contents.new(of_job, name, cache)
   local named
   if name ~= "json" and name ~= "string" then named = format.new("value", name) end
   local options = { format = name, is_fresh = true, keeps_floats = true }
   local chosen, message, code = codec.new(of_job.name, options, named)
   if not chosen then return nil, message, code end
-  local self = { table = of_job, decode = chosen.decode or same }
-  self.encode = chosen.encode or only_text
-  return (setmetatable(self, Contents))
+  return (setmetatable({
+    table = of_job, decode = chosen.decode or same, encode = chosen.encode or only_text,
+    is_json = name == "json", cache = cache, cached = {},
+  }, Contents))
 end
 
-local function write(self, key, text, options)
+---@param key string
+---@param text? string
+---@param options? table
+function Contents:write(key, text, options)
   self.table.target.is_read = true
   errors.must(tables.write(self.table, text and "put" or "delete", key, text, options))
 end
@@ -111,22 +119,26 @@ function Contents:set_header(h)
   local text = HEADER:format(h.job, h.size, h.step, h.format, h.watermark, h.active_ms)
   local emitted = h.emitted --[[@as sediment.window.emitted]]
   if emitted.last > math.max(h.watermark, 0) then text = REWOUND .. text:sub(2) end
-  write(self, "t", text, { headers = { { EMITTED, emitted:encode() } } })
+  self:write("t", text, { headers = { { EMITTED, emitted:encode() } } })
 end
 
 local function prefix_of(finish) return ("w%013.0f"):format(math.max(0, finish)) end
 
-local function store(self, key, ...)
+local function store(self, key, entry, ...)
   if select("#", ...) == 0 then usage.reject("add", 3, "fold has returned nothing") end
   local value, problem = ...
   if value == nil and problem ~= nil then usage.raise("add: fold failed: " .. tostring(problem)) end
-  if value == nil then return write(self, key, nil) end
+  if value == nil then return self:write(key, nil) end
+  if entry then
+    entry.value, entry.is_folding = value, false
+    return
+  end
   local ok, text = pcall(self.encode, value)
   if not ok then usage.reject("add", 3, "the result of fold: " .. check.bare(text)) end
-  write(self, key, text)
+  self:write(key, text)
 end
 
---- Every value goes through its format, so that a fold sees the same one with or without a commit.
+--- A value goes through its format, so that a fold sees the same one with or without a commit.
 ---@param finish integer the end of the window
 ---@param key string
 ---@param fold function
@@ -135,9 +147,15 @@ function Contents:fold(finish, key, fold, record)
   if finish ~= self.last_end then self.last_end, self.last_prefix = finish, prefix_of(finish) end
   key = self.last_prefix .. key
   conditions.note(self.table, key)
-  local text = self.table.view:get(key)
+  local entry, text = self.cache:find(self, key)
   local list, length = record_edits.snapshot(record)
-  store(self, key, fold(text and self.decode(text, key, -1, -1), record))
+  if entry then
+    self.cache:begin_fold(entry, fold, record, list, length)
+    store(self, key, entry, fold(entry.value, record))
+  else
+    store(self, key, nil, fold(text and self.decode(text, key, -1, -1), record))
+    record_edits.release(list)
+  end
   if not record_edits.is_unchanged(list, length) then self.table.outbox:fail(EDITED) end
 end
 
@@ -168,13 +186,13 @@ end
 ---@param text string
 ---@return string key, any value, integer finish
 function Contents:take(stored, text)
-  write(self, stored, nil)
+  self:write(stored, nil)
   return stored:sub(DIGITS + 2), self.decode(text, stored, -1, -1), end_of(stored) --[[@as integer]]
 end
 
 --- It may take several transactions, so the header goes last.
 function Contents:clear()
-  for stored in self.table.view:range { reverse = true } do write(self, stored, nil) end
+  for stored in self.table.view:range { reverse = true } do self:write(stored, nil) end
 end
 
 return Contents
