@@ -136,6 +136,8 @@ bool sdml_wants_partition(lua_State *L);                                   /* in
 /* ---- ttl.c ---- */
 
 enum { SDML_NO_DEADLINE = -1 }; /* ttl = false */
+/* Returns NULL, or what is wrong. Without a deadline, *ms is 0. */
+const char *sdml_parse_ttl(lua_State *L, int index, int64_t *ms);
 /* The deadline by the ttl at `index`. Raises for a bad one in argument `arg`. */
 int64_t sdml_deadline_after(lua_State *L, int arg, int index, int64_t now);
 /* The same for a delay: when the record is due, or 0. */

@@ -37,7 +37,7 @@ static const char *parse_duration(lua_State *L, int index, int64_t *ms) {
   return *ms < 0 ? "0 or more expected" : *ms > TTL_MAX_MS ? "too long" : NULL;
 }
 
-static const char *parse_ttl(lua_State *L, int index, int64_t *ms) {
+const char *sdml_parse_ttl(lua_State *L, int index, int64_t *ms) {
   int64_t amount = 0;
   *ms = 0;
   if (!lua_toboolean(L, index)) return NULL;
@@ -57,7 +57,7 @@ static int64_t time_after(int64_t now, int64_t ms) {
 
 int64_t sdml_deadline_after(lua_State *L, int arg, int index, int64_t now) {
   int64_t ms;
-  const char *problem = parse_ttl(L, index, &ms);
+  const char *problem = sdml_parse_ttl(L, index, &ms);
   if (problem) sdml_refuse(L, arg, "ttl: %s", problem);
   return ms == 0 ? SDML_NO_DEADLINE : time_after(now, ms);
 }
@@ -83,7 +83,7 @@ int sdml_duration_ms(lua_State *L) {
 
 int sdml_ttl_ms(lua_State *L) {
   int64_t ms;
-  const char *problem = parse_ttl(L, 1, &ms);
+  const char *problem = sdml_parse_ttl(L, 1, &ms);
   if (ms > 0) sdml_pushint(L, ms);
   if (ms == 0) lua_pushnil(L);
   lua_pushstring(L, problem);

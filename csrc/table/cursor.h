@@ -38,4 +38,9 @@ typedef struct sdm_table_cursor { /* starts zeroed */
 int sdm_table_cursor_next(sdm_table_file *f, sdm_table_cursor *c, const sdm_table_seek *seek,
                           sdm_table_entry *out);
 
+/* Whether that call would take a cached slot, and so needs no start. */
+static inline bool sdm_table_cursor_has_next(const sdm_table_file *f, const sdm_table_cursor *c) {
+  return c->seed == f->header.seed && c->at > 0 && c->at < c->count;
+}
+
 #endif

@@ -118,14 +118,13 @@ describe("a shared table on the system clock", function()
       calls = calls + 1
       return table_incr(...)
     end
-    local counting = dofile "lua/sediment/table/shared/direct_writes.lua"
+    local counting = dofile "lua/sediment/table/shared/direct_calls.lua"
     core.table_incr = table_incr
-    state.direct = counting
-    assert.equal(0.5, state:incr("k", 0.5, { init = 0 }))
+    assert.is_false(counting.incr(state.map, false, "k", 0.5, { init = 0 }))
     assert.equal(has_ffi and 0 or 1, calls)
     local clocked = assert(select(2, support.begin {}):table("t", { shared = true }))
-    clocked.direct, calls = counting, 0
-    assert.equal(1, clocked:incr("k", 1, { init = 0 }))
+    calls = 0
+    assert.equal(1, select(6, counting.incr(clocked.map, false, "k", 1, { init = 0 })))
     assert.equal(1, calls)
   end)
 

@@ -1,4 +1,4 @@
-/* The short paths of a shared table's put and incr (table/shared/direct_writes.lua). */
+/* The short paths of a shared table's get, put and incr (table/shared/short_paths.lua). */
 #include <math.h>
 
 #include "base/clock.h"
@@ -37,11 +37,12 @@ static inline int put(sdml_map *m, sdm_table_edit *e, double ttl_ms, int64_t now
   return rc;
 }
 
-int sdml_ffi_map_put(sdml_map *m, const char *key, int key_size, const char *value, int value_size,
-                     double ttl_ms, sdml_written *out) {
+int sdml_ffi_map_put(sdml_map *m, bool is_kv, const char *key, int key_size, const char *value,
+                     int value_size, double ttl_ms, sdml_written *out) {
   if (!sdml_map_takes_ffi_writes(m) || (key_size | value_size) >= PLAIN_BYTES_MAX) {
     return USE_BINDING;
   }
+  if (is_kv && sdml_check_in_place(m->topic->topic) < 0) return 0;
   sdm_table_edit e = {key, (size_t)key_size, .value = value, .value_size = value_size};
   int rc = put(m, &e, ttl_ms, sdm_wall_ms());
   *out = sdml_written_by(m, &e);
@@ -49,14 +50,16 @@ int sdml_ffi_map_put(sdml_map *m, const char *key, int key_size, const char *val
 }
 
 static int increment(sdml_map *m, sdm_table_increment *c, int64_t now) {
+  if (isinf(c->init)) return 0;
   int rc = sdm_table_incr(m->table, m->topic->topic, c, now);
   if (rc == 1) sdml_map_count_own(m, c->edit.status);
   return rc;
 }
 
-int sdml_ffi_map_incr(sdml_map *m, const char *key, int key_size, double step, double init,
-                      double ttl_ms, sdml_written *out) {
+int sdml_ffi_map_incr(sdml_map *m, bool is_kv, const char *key, int key_size, double step,
+                      double init, double ttl_ms, sdml_written *out) {
   if (!sdml_map_takes_ffi_writes(m)) return USE_BINDING;
+  if (is_kv && sdml_check_in_place(m->topic->topic) < 0) return 0;
   sdm_table_increment c = {{key, (size_t)key_size, .decide = NULL}, step, init, .ttl_ms = ttl_ms};
   int rc = increment(m, &c, sdm_wall_ms());
   *out = sdml_written_by(m, &c.edit);
@@ -64,51 +67,134 @@ int sdml_ffi_map_incr(sdml_map *m, const char *key, int key_size, double step, d
   return rc;
 }
 
-/* Both functions return offset, partition, partitions, status | false, if they decline
-** | nil, message, code. */
-static int push_written(lua_State *L, const sdml_map *m, const sdm_table_edit *e, int rc) {
-  if (rc < 0) return sdml_fail(L, rc);
-  if (rc == 0) {
-    lua_pushboolean(L, 0);
-    return 1;
+/* ---- The ordinary binding. Its functions return false to decline. ---- */
+
+enum { ARG_MAP = 1, ARG_IS_KV, ARG_KEY, ARG_VALUE, ARG_OPTIONS };
+
+static int decline(lua_State *L) {
+  lua_pushboolean(L, 0);
+  return 1;
+}
+
+/* Returns NULL unless the argument is a short string or a small integer. */
+static inline const char *usual_bytes(lua_State *L, int arg, char text[SDML_NUMBER_ROOM],
+                                      size_t *size) {
+  int type = lua_type(L, arg);
+  if (type == LUA_TSTRING) {
+    const char *bytes = lua_tolstring(L, arg, size);
+    return *size < PLAIN_BYTES_MAX ? bytes : NULL;
   }
+  if (type != LUA_TNUMBER || !sdm_is_small_integer(lua_tonumber(L, arg))) return NULL;
+  if (sdml_number_text(L, arg, text) != SDML_WHOLE) return NULL;
+  *size = strlen(text);
+  return text;
+}
+
+/* For the name and value on top of the stack. `init` is NULL if that is no option. */
+static bool take_option(lua_State *L, int64_t *ttl_ms, double *init) {
+  size_t size = 0;
+  if (lua_type(L, -2) != LUA_TSTRING) return false;
+  const char *name = lua_tolstring(L, -2, &size);
+  if (size == 3 && memcmp(name, "ttl", 3) == 0) return sdml_parse_ttl(L, -1, ttl_ms) == NULL;
+  if (!init || size != 4 || memcmp(name, "init", 4) != 0) return false;
+  *init = lua_type(L, -1) == LUA_TNUMBER ? lua_tonumber(L, -1) : NAN;
+  return !isnan(*init);
+}
+
+static bool take_options(lua_State *L, int64_t *ttl_ms, double *init) {
+  int type = lua_type(L, ARG_OPTIONS);
+  if (type == LUA_TNIL) return true;
+  if (type != LUA_TTABLE || lua_getmetatable(L, ARG_OPTIONS)) return false;
+  lua_pushnil(L);
+  while (lua_next(L, ARG_OPTIONS)) {
+    if (!take_option(L, ttl_ms, init)) return false;
+    lua_pop(L, 1);
+  }
+  return true;
+}
+
+/* Returns the map and the time, or NULL. */
+static inline sdml_map *begin_write(lua_State *L, int64_t *now) {
+  sdml_map *m = sdml_object_at(L, ARG_MAP, SDML_MAP);
+  if (!m || !sdml_map_is_open(m)) return NULL;
+  if (m->topic->store->has_clock) {
+    sdml_push_owner(L, ARG_MAP);
+    *now = sdml_now(L, lua_gettop(L), m->topic->store);
+    if (!sdml_map_is_open(m)) return NULL; /* The program's clock may do anything. */
+  } else {
+    *now = sdm_wall_ms();
+  }
+  if (lua_toboolean(L, ARG_IS_KV) && sdml_check_in_place(m->topic->topic) < 0) return NULL;
+  sdml_note_write(L, m->topic);
+  return m;
+}
+
+static void push_written(lua_State *L, const sdml_map *m, const sdm_table_edit *e) {
   sdml_pushint(L, e->offset);
   sdml_pushint(L, e->partition);
   sdml_pushint(L, m->topic->topic->entry.partitions);
   sdml_pushint(L, e->status);
-  return 4;
 }
 
-/* core.table_put(topic, key, value, ttl_ms, map) */
+static double life_of(int64_t ttl_ms) { return ttl_ms > 0 ? (double)ttl_ms : HUGE_VAL; }
+
+/* core.table_put(map, is_kv, key, value, options)
+**   -> offset, partition, partitions, status, the life that it asked for | nil, message, code */
 static int table_put(lua_State *L) {
-  int64_t now;
+  char key[SDML_NUMBER_ROOM], value[SDML_NUMBER_ROOM];
+  int64_t now = 0, ttl_ms = 0;
   size_t size = 0;
-  sdm_table_edit e = {.value = luaL_checklstring(L, 3, &size)};
-  e.key = luaL_checklstring(L, 2, &e.key_size);
+  sdm_table_edit e = {.value = usual_bytes(L, ARG_VALUE, value, &size)};
   e.value_size = (int32_t)size;
-  double ttl_ms = luaL_optnumber(L, 4, 0);
-  sdml_note_write(L, sdml_topic_self(L, &now));
-  sdml_map *m = sdml_map_check(L, 5);
-  return push_written(L, m, &e,
-                      (e.key_size | size) < PLAIN_BYTES_MAX ? put(m, &e, ttl_ms, now) : 0);
+  e.key = usual_bytes(L, ARG_KEY, key, &e.key_size);
+  if (!e.key || !e.value || !take_options(L, &ttl_ms, NULL)) return decline(L);
+  sdml_map *m = begin_write(L, &now);
+  int rc = m ? put(m, &e, (double)ttl_ms, now) : 0;
+  if (rc != 1) return rc < 0 ? sdml_fail(L, rc) : decline(L);
+  push_written(L, m, &e);
+  lua_pushnumber(L, life_of(ttl_ms));
+  return 5;
 }
 
-/* core.table_incr(topic, key, step, init, ttl_ms, map), which also returns the sum */
+/* core.table_incr(map, is_kv, key, step, options), which also returns the sum */
 static int table_incr(lua_State *L) {
-  int64_t now;
-  sdm_table_increment c = {.step = luaL_checknumber(L, 3),
-                           .init = luaL_optnumber(L, 4, NAN),
-                           .ttl_ms = luaL_optnumber(L, 5, 0)};
-  c.edit.key = luaL_checklstring(L, 2, &c.edit.key_size);
-  sdml_note_write(L, sdml_topic_self(L, &now));
-  sdml_map *m = sdml_map_check(L, 6);
-  int rc = increment(m, &c, now), results = push_written(L, m, &c.edit, rc);
-  if (rc == 1) sdml_pushint(L, c.sum);
-  return results + (rc == 1);
+  char key[SDML_NUMBER_ROOM];
+  int64_t now = 0, ttl_ms = 0;
+  int type = lua_type(L, ARG_VALUE);
+  if (type != LUA_TNUMBER && type != LUA_TNIL) return decline(L);
+  sdm_table_increment c = {.step = type == LUA_TNIL ? 1 : lua_tonumber(L, ARG_VALUE), .init = NAN};
+  c.edit.key = usual_bytes(L, ARG_KEY, key, &c.edit.key_size);
+  if (!c.edit.key || !take_options(L, &ttl_ms, &c.init)) return decline(L);
+  c.ttl_ms = (double)ttl_ms;
+  sdml_map *m = begin_write(L, &now);
+  int rc = m ? increment(m, &c, now) : 0;
+  if (rc != 1) return rc < 0 ? sdml_fail(L, rc) : decline(L);
+  push_written(L, m, &c.edit);
+  lua_pushnumber(L, isnan(c.init) ? 0 : life_of(ttl_ms));
+  sdml_pushint(L, c.sum);
+  return 6;
+}
+
+/* core.table_get(map, is_kv, key) -> value | nil */
+static int table_get(lua_State *L) {
+  char text[SDML_NUMBER_ROOM];
+  size_t size = 0;
+  const char *key = usual_bytes(L, ARG_KEY, text, &size);
+  sdml_map *m = sdml_object_at(L, ARG_MAP, SDML_MAP);
+  sdm_table_file *f = sdml_map_readable(m, lua_toboolean(L, ARG_IS_KV));
+  if (!key || !f) return decline(L);
+  sdm_table_entry e;
+  int rc = sdm_table_find(f, key, size, &e);
+  if (rc == 0) return 0;
+  if (rc != 1 || !sdml_is_surely_live(m, &e)) return decline(L);
+  sdm_table_file *outer = sdml_map_pin(m, f);
+  lua_pushlstring(L, (const char *)e.value, (size_t)e.value_size);
+  sdml_map_unpin(m, outer);
+  return 1;
 }
 
 void sdml_open_direct(lua_State *L) {
   static const luaL_Reg functions[] = {
-      {"table_put", table_put}, {"table_incr", table_incr}, {NULL, NULL}};
+      {"table_get", table_get}, {"table_put", table_put}, {"table_incr", table_incr}, {NULL, NULL}};
   sdml_functions(L, functions);
 }

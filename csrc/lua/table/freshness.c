@@ -12,11 +12,20 @@ static int map_is_current(lua_State *L) {
   return 1;
 }
 
+sdm_table_file *sdml_map_readable(sdml_map *m, bool is_kv) {
+  if (!m || !sdml_map_is_open(m)) return NULL;
+  if (is_kv && !sdm_table_shows_all(m->table, m->topic->topic)) return NULL;
+  return sdm_table_view(m->table);
+}
+
+int sdml_check_in_place(sdm_topic *topic) {
+  int rc = sdm_topic_check(topic);
+  return rc < 0 ? rc : sdm_topic_check_in_place(topic);
+}
+
 /* core.check_in_place(topic) -> true if it still exists at its path | nil, message, code */
 static int check_in_place(lua_State *L) {
-  sdm_topic *topic = sdml_topic_check(L, 1)->topic;
-  int rc = sdm_topic_check(topic);
-  if (rc >= 0) rc = sdm_topic_check_in_place(topic);
+  int rc = sdml_check_in_place(sdml_topic_check(L, 1)->topic);
   if (rc < 0) return sdml_fail(L, rc);
   lua_pushboolean(L, 1);
   return 1;

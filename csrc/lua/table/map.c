@@ -8,17 +8,6 @@
 
 const char SDML_MAP[] = "sediment.map";
 
-sdm_table_file *sdml_map_pin(sdml_map *m, sdm_table_file *f) {
-  sdm_table_file *outer = m->pinned;
-  if (outer != f) m->pinned = sdm_table_file_ref(f);
-  return outer;
-}
-
-void sdml_map_unpin(sdml_map *m, sdm_table_file *outer) {
-  if (m->pinned != outer) sdm_table_file_unref(m->pinned);
-  m->pinned = outer;
-}
-
 static int push_nothing(lua_State *L, int rc) {
   if (rc == 0) lua_pushnil(L);
   if (rc != 0) lua_pushboolean(L, 0);

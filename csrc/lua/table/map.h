@@ -2,6 +2,7 @@
 #ifndef SDM_LUA_TABLE_MAP_H
 #define SDM_LUA_TABLE_MAP_H
 
+#include "base/clock.h"
 #include "lua/local.h"
 #include "store/table/modify.h"
 #include "table/fallback.h"
@@ -28,8 +29,16 @@ void sdml_map_count_own(sdml_map *m, int status); /* the same after sdm_table_pu
 
 /* Creating a string can run a finalizer that closes the table, or raise an error. So the reference
 ** that keeps the bytes mapped is stored where __gc finds it. Pass the result to sdml_map_unpin. */
-sdm_table_file *sdml_map_pin(sdml_map *m, sdm_table_file *f);
-void sdml_map_unpin(sdml_map *m, sdm_table_file *outer);
+static inline sdm_table_file *sdml_map_pin(sdml_map *m, sdm_table_file *f) {
+  sdm_table_file *outer = m->pinned;
+  if (outer != f) m->pinned = sdm_table_file_ref(f);
+  return outer;
+}
+
+static inline void sdml_map_unpin(sdml_map *m, sdm_table_file *outer) {
+  if (m->pinned != outer) sdm_table_file_unref(m->pinned);
+  m->pinned = outer;
+}
 
 static inline int sdml_map_wait_ms(lua_State *L, int arg) {
   return lua_toboolean(L, arg) ? SDM_TABLE_WAIT_MS : 0;
@@ -47,24 +56,38 @@ typedef struct sdml_written {
 
 sdml_written sdml_written_by(const sdml_map *m, const sdm_table_edit *edit);
 
+static inline bool sdml_map_is_open(const sdml_map *m) {
+  return m->table && m->topic->topic && !m->topic->store->closed;
+}
+
+/* It does not ask an injected clock. */
+static inline bool sdml_is_surely_live(const sdml_map *m, const sdm_table_entry *e) {
+  if (e->value_size < 0) return false;
+  if (e->deadline == 0) return true;
+  return !m->topic->store->has_clock && !sdm_table_entry_has_expired(e, sdm_wall_ms());
+}
+
 /* The FFI must not call back into Lua, as an injected clock would. */
 static inline bool sdml_map_takes_ffi_calls(const sdml_map *m) {
-  const sdml_topic *t = m->topic;
-  return m->table && t->topic && !t->store->closed && !t->store->has_clock;
+  return sdml_map_is_open(m) && !m->topic->store->has_clock;
 }
 
 static inline bool sdml_map_takes_ffi_writes(const sdml_map *m) {
   return sdml_map_takes_ffi_calls(m) && !m->topic->store->watched;
 }
 
-int sdml_ffi_map_put(sdml_map *m, const char *key, int key_size, const char *value, int value_size,
-                     double ttl_ms, sdml_written *out);
-int sdml_ffi_map_incr(sdml_map *m, const char *key, int key_size, double step, double init,
-                      double ttl_ms, sdml_written *out);
+int sdml_ffi_map_put(sdml_map *m, bool is_kv, const char *key, int key_size, const char *value,
+                     int value_size, double ttl_ms, sdml_written *out);
+int sdml_ffi_map_incr(sdml_map *m, bool is_kv, const char *key, int key_size, double step,
+                      double init, double ttl_ms, sdml_written *out);
 void sdml_open_direct(lua_State *L); /* adds its functions to the module */
 
 /* freshness.c */
 int sdml_ffi_map_is_current(sdml_map *m);
+int sdml_check_in_place(sdm_topic *topic);
+
+/* The file that a short path may read, or NULL. That of a kv must have every record. */
+sdm_table_file *sdml_map_readable(sdml_map *m, bool is_kv);
 void sdml_open_freshness(lua_State *L); /* adds its functions to the module */
 
 /* These add their methods to the table on top. */

@@ -8,6 +8,9 @@ static const char SDML_CURSOR[] = "sediment.cursor";
 struct sdml_cursor {
   sdml_object object;
   sdm_table_cursor cursor;
+  sdml_map *map; /* with the rest, for the function of map:iterator */
+  sdm_table_seek seek;
+  int count, limit; /* its steps since the last general one */
 };
 
 static sdm_table_key optional_key(lua_State *L, int arg) {
@@ -70,6 +73,61 @@ int sdml_ffi_map_next(sdml_map *m, sdml_cursor *c, const uint8_t *start, int sta
   return 1;
 }
 
+#if LUA_VERSION_NUM >= 503 /* A general step may yield, which needs lua_callk. */
+enum { UP_MAP = 1, UP_CURSOR, UP_STOP, UP_LAST_KEY, UP_GENERAL };
+
+static int finish_general_step(lua_State *L, int status, lua_KContext context) {
+  sdml_cursor *c = lua_touserdata(L, lua_upvalueindex(UP_CURSOR));
+  double left = lua_tonumber(L, -1);
+  (void)status;
+  (void)context;
+  c->limit = left < SDM_CURSOR_SLOTS ? (int)left : SDM_CURSOR_SLOTS;
+  lua_pop(L, 1);
+  return 2;
+}
+
+static int general_step(lua_State *L, sdml_cursor *c) {
+  lua_pushvalue(L, lua_upvalueindex(UP_GENERAL));
+  lua_pushinteger(L, c->count);
+  lua_pushvalue(L, lua_upvalueindex(UP_LAST_KEY));
+  c->count = c->limit = 0;
+  lua_callk(L, 2, 3, 0, finish_general_step);
+  return finish_general_step(L, LUA_OK, 0);
+}
+
+static int step(lua_State *L) {
+  sdml_cursor *c = lua_touserdata(L, lua_upvalueindex(UP_CURSOR));
+  sdm_table_file *f = c->count < c->limit ? sdml_map_readable(c->map, true) : NULL;
+  sdm_table_entry e;
+  if (!f || !sdm_table_cursor_has_next(f, &c->cursor)) return general_step(L, c);
+  if (sdm_table_cursor_next(f, &c->cursor, &c->seek, &e) != 1) return general_step(L, c);
+  if (!sdml_is_surely_live(c->map, &e)) {
+    c->cursor.at--;
+    return general_step(L, c);
+  }
+  sdm_table_file *outer = sdml_map_pin(c->map, f);
+  lua_pushlstring(L, (const char *)e.key, (size_t)e.key_size);
+  lua_pushlstring(L, (const char *)e.value, (size_t)e.value_size);
+  sdml_map_unpin(c->map, outer);
+  lua_copy(L, -2, lua_upvalueindex(UP_LAST_KEY));
+  c->count++;
+  return 2;
+}
+
+/* map:iterator(cursor, stop, flags, general) -> function
+** `general(count, last_key)` gets the steps since its last call. It returns the next key, its
+** value, and how many keys may follow. The upvalues keep the cursor's pointers valid. */
+static int map_iterator(lua_State *L) {
+  sdml_cursor *c = sdml_object_at(L, 2, SDML_CURSOR);
+  if (!c) return luaL_argerror(L, 2, "cursor expected");
+  c->map = sdml_map_check(L, 1);
+  c->seek = (sdm_table_seek){.stop = optional_key(L, 3), .flags = (int)lua_tointeger(L, 4)};
+  lua_settop(L, UP_GENERAL);
+  lua_pushcclosure(L, step, UP_GENERAL);
+  return 1;
+}
+#endif
+
 /* map:cursor() -> what map:next takes to read consecutive keys faster */
 static int map_cursor(lua_State *L) {
   sdml_cursor *c = lua_newuserdata(L, sizeof *c);
@@ -98,11 +156,16 @@ static int key_less(lua_State *L) {
 }
 
 void sdml_open_range(lua_State *L) {
-  static const luaL_Reg methods[] = {{"next", map_next},
-                                     {"cursor", map_cursor},
-                                     {"require_order", map_require_order},
-                                     {"is_ordered", map_is_ordered},
-                                     {NULL, NULL}};
+  static const luaL_Reg methods[] = {
+    {"next", map_next},
+    {"cursor", map_cursor},
+#if LUA_VERSION_NUM >= 503
+    {"iterator", map_iterator},
+#endif
+    {"require_order", map_require_order},
+    {"is_ordered", map_is_ordered},
+    {NULL, NULL}
+  };
   sdml_functions(L, methods);
   lua_pushcfunction(L, key_less);
   lua_setfield(L, -3, "key_less");

@@ -47,7 +47,7 @@ local backend = {}
 ---@field wait_any fun(list: table, timeout_ms: number, tbl: table): ...
 ---@field map_open fun(topic: any): ... the file of a shared table
 ---@field update_shared fun(tbl: table, finish: boolean): ... applies new records to that file
----@field direct table|false short paths for writes to that file (shared/direct_writes.lua)
+---@field direct table|false short paths for writes to that file (shared/direct_calls.lua)
 ---@field read_at? fun(tbl: table, read_ms: integer): number needed without `reports_compaction`
 --- Needed with `waits_on_network`. It changes when this process writes to the topic.
 ---@field own_writes? fun(name: string): integer

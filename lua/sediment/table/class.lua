@@ -108,17 +108,6 @@ local function add_expiry_methods(Table, check_open)
     check_open(self, "incr")
     key = class.to_key(key, "incr")
     local by, init, ms, sync = incr_expire.incr_arguments(access.TABLE, step, options)
-    -- The general path reports why a kv's topic is unusable, or continues with its successor.
-    local is_direct = self.direct and not sync
-    if is_direct and (not self.kv or self.log.check_topic(self.topic)) then
-      local sum, message, code = write.incr(self, key, by, init, ms)
-      if sum == nil then return nil, message, code end
-      if sum then
-        local life_ms = init and (ms or math.huge)
-        if life_ms and life_ms > self.longest_life_ms then retention.note_life(self, life_ms) end
-        return sum
-      end
-    end
     return incr_expire.incr(write.modify, nil, self, key, by, init, ms, sync)
   end
 
@@ -230,12 +219,12 @@ function class.new()
   ---@return fun(): string?, any
   function Table:pairs(options)
     check_open(self, "pairs")
-    return freshness.each_step(self, self.iterate(self, class.prefix_of(options)))
+    return ordered.loop(self, self.iterate(self, class.prefix_of(options)))
   end
 
   function Table:__pairs()
     check_open(self, "pairs", 4)
-    return freshness.each_step(self, self.iterate(self, ""))
+    return ordered.loop(self, self.iterate(self, ""))
   end
 
   add_expiry_methods(Table, check_open)

@@ -100,11 +100,9 @@ local DURATIONS_MAX, USUAL_MS_MAX = 64, 2 ^ 48
 local durations, duration_count = {}, 0
 local floor = math.floor
 
----@param method string
----@param argument? integer
 ---@param ttl any
----@return integer? ms
-function access.ttl_ms(method, argument, ttl)
+---@return integer? ms, string? problem
+function access.parse_ttl(ttl)
   if ttl == nil then return nil end
   if durations[ttl] then return durations[ttl] end
   local is_usual = type(ttl) == "number" and ttl >= 1 and ttl < USUAL_MS_MAX and ttl % 1 == 0
@@ -115,10 +113,20 @@ function access.ttl_ms(method, argument, ttl)
     return (floor(ttl))
   end
   local ms, problem = core.ttl_ms(ttl)
-  if problem then usage.reject(method, argument, "ttl: " .. problem) end
+  if problem then return nil, problem end
   if type(ttl) ~= "string" then return ms end
   if duration_count == DURATIONS_MAX then durations, duration_count = {}, 0 end
   durations[ttl], duration_count = ms, duration_count + 1
+  return ms
+end
+
+---@param method string
+---@param argument? integer
+---@param ttl any
+---@return integer? ms
+function access.ttl_ms(method, argument, ttl)
+  local ms, problem = access.parse_ttl(ttl)
+  if problem then usage.reject(method, argument, "ttl: " .. problem) end
   return ms
 end
 

@@ -18,6 +18,7 @@ local on_change = require "sediment.table.shared.changes.on_change"
 local overflow = require "sediment.table.shared.overlay.overflow"
 local retention = require "sediment.table.rules.retention"
 local background = require "sediment.table.update.background"
+local short_paths = require "sediment.table.shared.short_paths"
 local steps = require "sediment.table.shared.update_steps"
 local update_overlay = require "sediment.table.shared.overlay.follower"
 local watcher = require "sediment.table.watcher"
@@ -345,6 +346,7 @@ local function is_inside() return false end
 
 local function new_cursor(self, prefix) return Cursor.new(self, prefix, true) end
 
+short_paths.add_to(Table)
 class.complete(Table, {
   iterate = iterate, find = entry, stored = stored, locate = locate, versions_of = versions_of,
   forgotten_in = forgotten_in, before_write = before_write, apply_own = apply_own,
@@ -422,6 +424,7 @@ function open(self, options)
   if map == nil then return nil, message, code end
   add_fields(self, map, options)
   setmetatable(self, Table)
+  short_paths.enable(self)
   if self.ordered and self.writable then map:require_order() end
   local ok, result
   ok, result, message, code = pcall(options.is_saved and start_saved or self.update, self)

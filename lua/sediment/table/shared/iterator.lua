@@ -45,7 +45,7 @@ end
 ---@param tbl table
 ---@param prefix string
 ---@param get fun(tbl: table, key: string): any
----@return fun(): string?, any
+---@return (fun(): string?, any), sediment.table.walk?
 return function(tbl, prefix, get)
   if not tbl.source then errors.must(tbl.catch_up(tbl)) end
   if range.is_indexed(tbl) then return ordered.iterator(tbl, { prefix = prefix }) end

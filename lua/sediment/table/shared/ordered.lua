@@ -55,10 +55,21 @@ end
 
 ---@param self table
 ---@param options sediment.range_options already checked
----@return fun(): string?, any
+---@return (fun(): string?, any), sediment.table.walk
 function ordered.iterator(self, options)
   local start, stop, reverse, inclusive = ordered.bounds(options)
   return range.iterator(self, start, stop, reverse, inclusive, options.limit or math.huge)
+end
+
+--- Turns an iterator into the one that a program gets.
+---@param self table
+---@param iterator fun(): string?, any
+---@param walk? sediment.table.walk the iterator's, if it has one
+---@return fun(): string?, any
+function ordered.loop(self, iterator, walk)
+  iterator = freshness.each_step(self, iterator)
+  if not walk then return iterator end
+  return range.with_short_path(self, walk, iterator)
 end
 
 local function check_ordered(self, method)
@@ -89,7 +100,7 @@ function ordered.add_methods(Table, check_open, to_key)
   ---@return fun(): string?, any
   function methods:range(options)
     check_open(self, "range")
-    return freshness.each_step(self, ordered.iterator(self, ordered.options(self, 1, options)))
+    return ordered.loop(self, ordered.iterator(self, ordered.options(self, 1, options)))
   end
 
   --- The greatest key at or below `key`, and its value; nil if there is none.

@@ -175,16 +175,34 @@ end
 ---@param reverse boolean?
 ---@param inclusive boolean whether `start` itself may be returned
 ---@param limit number
----@return fun(): string?, any
+---@return (fun(): string?, any), sediment.table.walk
 function range.iterator(tbl, start, stop, reverse, inclusive, limit)
   local walk = new_walk(tbl, start, stop, flags_of(reverse, inclusive), limit)
   return function()
     local key, value = step(tbl, walk)
     return key, value
-  end
+  end, walk
 end
 
---- The same for keys alone, which include expired ones and may include deleted ones.
+--- Without a compiler, the iterator of a local kv is a C function, which takes the cursor's next
+--- key if the table is current and the key is live. It leaves any other step to `general`.
+---@param tbl table
+---@param walk sediment.table.walk
+---@param general fun(): string?, any
+---@return fun(): string?, any
+function range.with_short_path(tbl, walk, general)
+  local map, cursor = tbl.map, walk.cursor
+  if not (tbl.kv and tbl.direct) or tbl.decode then return general end
+  if not cursor or walk.source ~= map or not map.iterator then return general end
+  return map:iterator(cursor, walk.stop, walk.flags, function(count, last_key)
+    if count > 0 then walk.start, walk.left = last_key, walk.left - count end
+    local key, value = general()
+    local is_usual = walk.cursor == cursor and walk.source == map
+    return key, value, is_usual and walk.left or 0
+  end)
+end
+
+--- As `iterator` for keys alone, which include expired ones and may include deleted ones.
 ---@param tbl table
 ---@param start string|false
 ---@param stop string|false

@@ -1,0 +1,73 @@
+-- The C calls of the short paths of put and incr (csrc/lua/table/direct.c). They take unchecked
+-- arguments. LuaJIT passes the most common ones through its FFI, which does not end a trace.
+local compiled = require "sediment.topic.compiled"
+local core = require "sediment.core"
+
+local ffi, failure = compiled.ffi, core.failure
+local table_incr, table_put = core.table_incr, core.table_put
+if not ffi then return { put = table_put, incr = table_incr } end
+
+local access = require "sediment.table.rules.access"
+
+local calls = {}
+
+local put = compiled.bind("map_put", "int",
+  "void *, bool, const char *, int, const char *, int, double, void *")
+local incr = compiled.bind("map_incr", "int",
+  "void *, bool, const char *, int, double, double, double, void *")
+-- sdml_written
+local out = ffi.new "struct { double offset, sum; int partition, partitions, status; }"
+local NO_INIT = 0 / 0
+local USE_BINDING = 2
+
+local HUGE, getmetatable, next, type = math.huge, getmetatable, next, type
+
+-- Returns the ttl in milliseconds or 0, and `init`; or nil if the options have anything else. A
+-- loop would split the trace.
+local function usual_options(options)
+  if type(options) == "nil" then return 0 end
+  if type(options) ~= "table" or getmetatable(options) ~= nil then return nil end
+  local ttl, init, name = options.ttl, options.init, next(options)
+  if ttl then name = next(options, name) end
+  if init then name = next(options, name) end
+  if type(name) ~= "nil" then return nil end
+  if not ttl then return 0, init end
+  return (access.parse_ttl(ttl)), init
+end
+
+--- As core.table_put.
+---@return any ...
+function calls.put(map, kv, key, value, options)
+  local ms, init = usual_options(options)
+  if not ms or init or type(key) ~= "string" or type(value) ~= "string" then
+    return table_put(map, kv, key, value, options)
+  end
+  local rc = put(map, kv ~= false, key, #key, value, #value, ms, out)
+  if rc == 1 then
+    return out.offset, out.partition, out.partitions, out.status, ms > 0 and ms or HUGE
+  end
+  if rc < 0 then return failure(rc) end
+  if rc ~= USE_BINDING then return false end
+  return table_put(map, kv, key, value, options)
+end
+
+--- As core.table_incr.
+---@return any ...
+function calls.incr(map, kv, key, step, options)
+  local ms, init = usual_options(options)
+  if type(step) == "nil" then step = 1 end
+  local has_numbers = type(step) == "number" and type(init or 0) == "number" and init == init
+  if not (ms and has_numbers) or type(key) ~= "string" then
+    return table_incr(map, kv, key, step, options)
+  end
+  local rc = incr(map, kv ~= false, key, #key, step, init or NO_INIT, ms, out)
+  if rc == 1 then
+    local life_ms = ms > 0 and ms or HUGE
+    return out.offset, out.partition, out.partitions, out.status, init and life_ms or 0, out.sum
+  end
+  if rc < 0 then return failure(rc) end
+  if rc ~= USE_BINDING then return false end
+  return table_incr(map, kv, key, step, options)
+end
+
+return calls

@@ -1,0 +1,109 @@
+-- The short paths of a kv against its general methods, which a kv with `decode` always takes.
+local Random = require "lifecycle.random"
+local core = require "sediment.core"
+local sediment = require "sediment"
+local support = require "support"
+
+local NIL, NAN = {}, 0 / 0
+local KEYS = { "a", "b", "7", 7, 7.0, -0.0, 1e15, 2 ^ 60, 0.5, NAN, true, {}, NIL, "", "a\0b" }
+local VALUES = { "5", "x", "", 5, -3.0, 0.25, 2 ^ 60, NAN, math.huge, true, false, {}, NIL }
+local OPTIONS = {
+  NIL, NIL, NIL, {}, { ttl = "1d" }, { ttl = 86400000 }, { ttl = false }, { ttl = 0 },
+  { ttl = "soon" }, { ttl = NAN }, { ttl = {} }, { init = 0 }, { init = 3, ttl = "1d" },
+  { init = "0" }, { init = NAN }, { init = math.huge }, { init = false }, { "ttl" }, { tll = 1 },
+  { ["ttl\0"] = 1 }, { ttl = "1d", sync = false }, { init = 0, ttl = false }, false, "1d",
+  setmetatable({}, { __index = { ttl = "1d", init = 9 } }), { if_offset = false },
+}
+
+local function pick(random, list)
+  local item = list[random:int(1, #list)]
+  if item == NIL then return nil end
+  return item
+end
+
+local function shown(...)
+  local words = {}
+  for i = 1, select("#", ...) do words[i] = tostring((select(i, ...))) end
+  return table.concat(words, " ")
+end
+
+for _, clock in ipairs { false, function() return 1800000000000 end } do
+  describe("a kv on " .. (clock and "an injected" or "the system") .. " clock", function()
+    local short, general
+
+    local function open(options)
+      local settings = { background = false, clock = clock or nil }
+      local store = assert(sediment.open(support.path(), settings))
+      return { store = store, kv = assert(store:kv("t", options)), topic = store:topic "t" }
+    end
+
+    before_each(function()
+      short, general = open(), open { decode = function(value) return value end }
+      general.kv.direct = false
+    end)
+    after_each(function()
+      short.store:close()
+      general.store:close()
+      support.cleanup()
+    end)
+
+    local function same(f) assert.equal(shown(pcall(f, general)), shown(pcall(f, short))) end
+
+    it("returns, raises and logs the same for any arguments", function()
+      local random = Random.new(67)
+      for _ = 1, 6000 do
+        local method = random:pick { "get", "put", "put", "incr", "incr" }
+        local key, value, options = pick(random, KEYS), pick(random, VALUES), pick(random, OPTIONS)
+        if random:int(1, 40) == 1 then same(function(s) return s.topic:append("7", nil) end) end
+        same(function(s) return (shown(s.kv[method](s.kv, key, value, options))) end)
+        same(function(s) return s.kv:ttl(key) == math.huge end)
+      end
+      same(function(s) return support.words(s.topic:records()) end)
+      assert.is_true(short.topic:latest() > 200)
+    end)
+
+    it("rejects another receiver, and use after close", function()
+      for _, method in ipairs { "get", "put", "incr" } do
+        assert.matches("':'", support.raised(short.kv[method], "k", 1))
+      end
+      for i = 1, 9 do assert(short.kv:put(i, "1")) end
+      local step = short.kv:range()
+      assert.same({ "1", "2" }, { (step()), (step()) })
+      assert(short.store:close())
+      for _, f in ipairs { step, short.kv.get, short.kv.put, short.kv.incr } do
+        assert.matches("use after close", support.raised(f, short.kv, "1", 1))
+      end
+    end)
+
+    it("lists the same keys while the loop changes them", function()
+      local function key(random) return ("%03d"):format(random:int(1, 400)) end
+      local function change(s, random)
+        local choice, k = random:int(1, 6), key(random)
+        if choice == 1 then return s.kv:delete(k) end
+        if choice == 2 then return s.topic:append(k, "appended") end
+        if choice == 3 then return s.topic:append(k, "expired", {
+          headers = { { "sediment.expires", ("%.0f"):format(core.now(s.store) - 1) } } })
+        end
+        return s.kv:put(k, "v" .. choice, { ttl = choice == 4 and "1d" })
+      end
+      local listed = 0
+      for seed = 1, 40 do
+        same(function(s)
+          local random, words = Random.new(seed), {}
+          for _ = 1, 50 do assert(change(s, random)) end
+          local options = {
+            from = seed % 3 == 0 and key(random) or nil, to = seed % 5 == 0 and key(random) or nil,
+            reverse = seed % 2 == 0, limit = seed % 4 < 2 and random:int(1, 200) or nil,
+          }
+          for k, value in s.kv:range(options) do
+            words[#words + 1] = k .. "=" .. value
+            if random:int(1, 9) == 1 then assert(change(s, random)) end
+          end
+          listed = listed + #words
+          return table.concat(words, " ")
+        end)
+      end
+      assert.is_true(listed > 4000, listed)
+    end)
+  end)
+end
