@@ -533,6 +533,10 @@ endef
 $(eval $(call bench_module,5.4))
 $(eval $(call bench_module,luajit))
 
+build/bench/5.4/lmdb_module.so: bench/tables/lmdb_module.c Makefile
+	@mkdir -p $(@D)
+	$(COMPILE) $(CFLAGS_5.4) -shared -o $@ $< -llmdb
+
 BENCHES := build/bench/figures build/bench/processes build/bench/5.4/floor.so build/bench/luajit/floor.so
 
 bench:  ## run the local benchmarks, against the machine's limits and other stores (ARGS=W2)
@@ -547,6 +551,7 @@ bench:  ## run the local benchmarks, against the machine's limits and other stor
 	@for v in 5.4 luajit; do lua=$$([ $$v = 5.4 ] && echo '$(LUA54)' || echo '$(LUAJIT)'); \
 	  (eval "$$(sh tools/env.sh $$lua)"; LUA_CPATH="build/bench/$$v/?.so;$$LUA_CPATH" $$lua bench/figures.lua $(ARGS)) || exit 1; done
 	@$(MAKE) bench-ratios
+	@$(MAKE) bench-kv
 	@$(MAKE) bench-tables
 	@$(MAKE) bench-transactions
 	@$(MAKE) bench-jobs
@@ -593,12 +598,14 @@ bench-compare:  ## compare append times with another commit (BASE=60d653d ROUNDS
 	  sh bench/compare.sh '$(or $(BASE),60d653d)' $(or $(ROUNDS),15)
 
 .PHONY: bench-ratios
-bench-ratios:  ## check the cost of require, expiry, the dict, many partitions and segments (ONLY=)
+bench-ratios:  ## check the cost of features and sizes, and compare with earlier releases (ONLY=)
 	@sh tools/install-deps.sh build
 	@$(MAKE) $(PARALLEL) built
 	@mkdir -p build/bench/data
-	@release=$$(sh tools/build-commit.sh 2397bd57 '$(CFLAGS)') && for lua in '$(LUAJIT)' '$(LUA54)'; do \
-	  "$$lua" bench/ratios/init.lua "$$release" '$(ONLY)' || exit 1; done
+	@for commit in 829903c 2397bd57 edae098c; do \
+	  tree=$$(sh tools/build-commit.sh $$commit '$(CFLAGS)') || exit 1; set -- "$$@" "$$tree"; done; \
+	for lua in '$(LUAJIT)' '$(LUA54)'; do \
+	  "$$lua" bench/ratios/init.lua "$$@" '$(ONLY)' || exit 1; done
 
 .PHONY: bench-tables
 bench-tables:  ## compare state tables with LMDB and ngx.shared.DICT (KEYS=1000000)
@@ -606,8 +613,15 @@ bench-tables:  ## compare state tables with LMDB and ngx.shared.DICT (KEYS=10000
 	@sh tools/install-deps.sh bench
 	@$(MAKE) $(PARALLEL) built
 	@eval "$$(sh tools/env.sh '$(LUAJIT)')"; LUA_PATH="$${LUA_PATH%;;};bench/?.lua;spec/?.lua;spec/support/?.lua;;" '$(LUAJIT)' bench/tables/init.lua $(KEYS)
-	@for lua in '$(LUA54)' '$(LUAJIT)'; do (echo "$$lua"; eval "$$(sh tools/env.sh "$$lua")"; \
-	  "$$lua" bench/tables/kv.lua) || exit 1; done
+
+.PHONY: bench-kv
+bench-kv:  ## compare store:kv with LMDB on both Luas (KEYS=10000)
+	@sh tools/check-numbers.sh KEYS '$(KEYS)'
+	@+$(call BUILD_BENCH,bench,5.4/lmdb_module.so built)
+	@for lua in '$(LUA54)' '$(LUAJIT)'; do for keys in $(or $(KEYS),10000 1000000); do \
+	  rm -rf build/bench/data/kv; (eval "$$(sh tools/env.sh "$$lua")"; \
+	  LUA_PATH="bench/?.lua;$$LUA_PATH" LUA_CPATH="build/bench/5.4/?.so;$$LUA_CPATH" \
+	  "$$lua" bench/tables/kv.lua build/bench/data/kv $$keys) || exit 1; done; done; rm -rf build/bench/data/kv
 
 .PHONY: bench-transactions
 bench-transactions:  ## compare transactions with SQLite and LMDB

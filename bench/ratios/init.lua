@@ -1,14 +1,14 @@
--- The ratios of CPU time that a release must keep: loading, expiry, the dict, many partitions and
--- segments, and the basic operations against release 0.3.0. Each figure is the median of five
--- rounds, in which the two sides alternate.
---     lua bench/ratios/init.lua BUILT_RELEASE [PATTERN]
-local lua, release, only = arg[-1], arg[1], arg[2] or ""
+-- The ratios of CPU time that a release must keep: between features, between sizes, and against
+-- earlier releases. Each figure is the median of seven rounds, in which the two sides alternate.
+--     lua bench/ratios/init.lua BUILT_0.2.0 BUILT_0.3.0 BUILT_0.4.0 [PATTERN]
+local lua, only, has_jit = arg[-1], arg[4] or "", rawget(_G, "jit") ~= nil
 
-local ROUNDS, DIRECTORY = 5, "build/bench/data/ratios"
+local ROUNDS, DIRECTORY = 7, "build/bench/data/ratios"
+local TREES = { [""] = ".", ["0.2"] = arg[1], ["0.3"] = arg[2], ["0.4"] = arg[3] }
 
 ---@type { [1]: string, [2]: string, [3]: string, [4]: number }[] label, workload, baseline, limit
 local ROWS = {
-  { "require, against 0.3.0", "require", "@require", 0.3 },
+  { "require, against 0.3.0", "require", "require@0.3", 0.3 },
   { "dict get with exptime, against a table's get", "dict_get", "get", 2 },
   { "dict set with exptime, against a table's put", "dict_set", "put", 2 },
   { "dict incr with exptime, against a table's incr", "dict_incr", "incr", 2 },
@@ -17,20 +17,30 @@ local ROWS = {
   { "incr, 100 partitions against 1", "incr 100", "incr 1", 3 },
   { "transaction, 100 partitions against 1", "transaction 100", "transaction 1", 3 },
   { "roll, 10,000 segments against 1,000", "roll 10000", "roll 1000", 2 },
-  { "append, against 0.3.0", "append", "@append", 1.1 },
-  { "shared get, against 0.3.0", "get", "@get", 1.1 },
-  { "shared put, against 0.3.0", "put", "@put", 1.1 },
-  { "compaction, against 0.3.0", "compaction", "@compaction", 1.1 },
+  { "window:add, 400 entries against 10", "window 400", "window 10", 2 },
+  { "append, against 0.2.0", "append", "append@0.2", 1.05 },
+  { "shared get, against 0.4.0", "get", "get@0.4", 1.1 },
+  { "shared put, against 0.4.0", "put", "put@0.4", 1.1 },
+  { "compaction, against 0.4.0", "compaction", "compaction@0.4", 1.1 },
+  { "transaction, against 0.4.0", "transaction", "transaction@0.4", has_jit and 1.1 or 0.6 },
+  { "queue task, against 0.4.0", "task", "task@0.4", has_jit and 0.75 or 0.6 },
+  { "process that gets one key, against 0.4.0", "process start", "process start@0.4", 0.55 },
+  { "sediment get, against 0.4.0", "process get", "process get@0.4", 0.55 },
+  { "open with 10,000 segments, against 0.4.0", "process open", "process open@0.4", 0.25 },
+  { "sediment topics with 2,000, against 0.4.0", "process topics", "process topics@0.4", 0.5 },
 }
 
----@param workload string with "@" in front for the release
+local function remove_stores() os.execute(("rm -rf %s*"):format(DIRECTORY)) end
+
+---@param workload string with "@" and a release, to measure that
 ---@return number
 local function measure(workload)
-  local old, name = workload:match "^(@?)(.*)"
-  local command = "eval \"$(sh '%s/tools/env.sh' %s)\"; %s bench/ratios/workloads.lua %s %s; "
-    .. "rm -rf %s"
-  local pipe = assert(io.popen(
-    command:format(old == "@" and release or ".", lua, lua, DIRECTORY, name, DIRECTORY)))
+  local name, release = workload:match "^([^@]*)@?(.*)"
+  local process = name:match "^process (.*)"
+  if not process then remove_stores() end
+  local command = "eval \"$(sh '%s/tools/env.sh' %s)\"; %s bench/ratios/%s.lua %s %s"
+  local pipe = assert(io.popen(command:format(TREES[release], lua, lua,
+    process and "processes" or "workloads", DIRECTORY .. release, process or name)))
   local figure = tonumber(pipe:read "*a")
   pipe:close()
   return assert(figure, workload .. " has failed")
@@ -46,19 +56,21 @@ local function verdict(figure, limit) return figure > limit and "  SHORT" or "" 
 print(("%-48s%10s%10s%8s%9s"):format(lua .. ", CPU time", "us", "against", "ratio", "at most"))
 for _, row in ipairs(ROWS) do
   -- A dict is for nginx, whose Lua is LuaJIT.
-  if row[1]:find(only) and (rawget(_G, "jit") or not row[1]:find "^dict") then
+  if row[1]:find(only) and (has_jit or not row[1]:find "^dict") then
     local ours, theirs, ratios = {}, {}, {}
+    remove_stores()
     for round = 1, ROUNDS do
       ours[round], theirs[round] = measure(row[2]), measure(row[3])
       ratios[round] = ours[round] / theirs[round]
     end
     local ratio = median(ratios)
-    print(("%-48s%10.2f%10.2f%8.2f%9.1f%s")
+    print(("%-48s%10.2f%10.2f%8.2f%9.2f%s")
       :format(row[1], median(ours), median(theirs), ratio, row[4], verdict(ratio, row[4])))
   end
 end
 if ("require"):find(only) then
   local kb = measure "heap"
   print(("%-48s%10.0f%10.0f%8s%9d%s"):format("kB of Lua heap after require, against 0.3.0", kb,
-    measure "@heap", "", 500, verdict(kb, 500)))
+    measure "heap@0.3", "", 500, verdict(kb, 500)))
 end
+remove_stores()

@@ -1,5 +1,5 @@
 -- One measurement of bench/ratios/init.lua, in a process of its own, so that no two share LuaJIT's
--- traces. It prints the CPU time of one operation in microseconds. Release 0.3.0 runs it too.
+-- traces. It prints the CPU time of one operation in microseconds. Earlier releases run it too.
 --     lua bench/ratios/workloads.lua DIRECTORY NAME [NUMBER]
 local directory, name, number = arg[1], arg[2], tonumber(arg[3])
 
@@ -79,6 +79,34 @@ function workloads.transaction()
     current = key
     assert(store:transaction(add))
   end, CALLS / 3)
+end
+
+function workloads.task()
+  local topic = assert(store:topic("t", {}))
+  for _ = 1, 2 * KEYS + CALLS / 10 do assert(topic:append(nil, VALUE)) end
+  local queue = assert(store:queue("t", { group = "g" }))
+  return measure(function() assert(queue:ack(assert(queue:take()))) end, CALLS / 10)
+end
+
+-- A count for each of `number` visitors, in one window.
+function workloads.window()
+  local topic, count, window = assert(store:topic("t", {})), CALLS / 10, nil
+  local options = { timestamp = os.time() * 1000 }
+  for i = 1, count do assert(topic:append("page", keys[i % number + 1], options)) end
+  local function add(counts, record)
+    counts = counts or {}
+    counts[record.value] = (counts[record.value] or 0) + 1
+    return counts
+  end
+  local script = { group = "g", topics = { "t" }, exactly_once = true, checkpoint = false }
+  function script.init(_, own)
+    window = assert(own:window("w", { size_ms = "1h", on_close = error }))
+  end
+  function script.on_record(record) assert(window):add(record.key, record, add) end
+  return time(function()
+    local job = assert(store:job(script))
+    assert(job:wait() and job:close())
+  end, 1) / count
 end
 
 function workloads.dict_get()

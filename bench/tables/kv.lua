@@ -1,38 +1,78 @@
--- `get` of store:kv against a plain shared table, with nothing new: medians of alternating rounds.
---     lua5.4 bench/tables/kv.lua
+-- store:kv beside LMDB with a writable map: CPU time, as medians of alternating rounds. LuaJIT
+-- calls LMDB through its FFI, and Lua 5.4 through lmdb_module.c.
+--     lua bench/tables/kv.lua DIRECTORY KEYS
 local sediment = require "sediment"
 
-local ROUNDS, GETS = 21, 300000
+local ROUNDS, VALUE = 9, ("v"):rep(100)
+local directory, count = arg[1], assert(tonumber(arg[2]))
+local has_jit = rawget(_G, "jit") ~= nil
 
--- Each table gets its own loop, so that LuaJIT compiles it as it would in a program.
+-- Each side gets its own loop, so that LuaJIT compiles it as it would in a program.
 local LOOP = [[
-  local state, keys, gets = ...
+  local db, keys, first, calls, value, counters, store = ...
   local began, count = os.clock(), #keys
-  for i = 1, gets do assert(state:get(keys[i % count + 1])) end
-  return (os.clock() - began) / gets * 1e9
+  for i = first + 1, first + calls do
+    local key = keys[i %% count + 1]
+    %s
+  end
+  return (os.clock() - began) / calls * 1e6
 ]]
+
+-- `limit` is for Lua 5.4 with 10,000 keys.
+local ROWS = {
+  { name = "get", calls = 200000, limit = 0.75, code = "assert(db:get(key))" },
+  { name = "put", calls = 50000, limit = 1, code = "assert(db:put(key, value))" },
+  {
+    name = "incr", calls = 50000, limit = 0.9, code = "assert(counters:incr(key, 1, { init = 0 }))",
+    lmdb = "local name = 'n' .. key; assert(db:put(name, tostring(db:get(name) + 1)))",
+  },
+  {
+    name = "range of 100 keys", calls = 3000, limit = 1.5,
+    code = "for _, v in db:range { after = key, limit = 100 } do keys.last = v end",
+  },
+  {
+    name = "transaction on one key", calls = 20000, lmdb = false,
+    code = [[assert(store:transaction(function(tx)
+      tx:put(counters, key, tx:get(counters, key) + 1)
+    end))]],
+  },
+}
 
 local function median(list)
   table.sort(list)
   return list[math.ceil(#list / 2)]
 end
 
-local path = os.tmpname()
-os.remove(path)
-local store = assert(sediment.open(path))
-for _, count in ipairs { 1, 1000, 100000 } do
-  local kv, keys = assert(store:kv("t" .. count)), {}
-  for i = 1, count do
-    keys[i] = "user:" .. i
-    assert(kv:put(keys[i], "value " .. i))
-  end
-  local plain = assert(store:table("t" .. count, { shared = true }))
-  local time_plain, time_kv, times, ratios = assert(load(LOOP)), assert(load(LOOP)), {}, {}
-  for round = 1, ROUNDS do
-    times[round] = time_plain(plain, keys, GETS)
-    ratios[round] = time_kv(kv, keys, GETS) / times[round]
-  end
-  print(("%6d keys: shared table %3.0f ns, kv %.2fx"):format(count, median(times), median(ratios)))
+assert(require("lfs").mkdir(directory))
+local store = assert(sediment.open(directory .. "/store"))
+local kv, counters, keys = assert(store:kv "kv"), assert(store:kv "counters"), {}
+local lmdb = require(has_jit and "tables.lmdb" or "lmdb_module")(directory, function() end, true)
+for i = 1, count do
+  local key = ("key-%012d"):format(i * 7919 % count)
+  assert(kv:put(key, VALUE) and counters:put(key, "0"))
+  assert(lmdb:put(key, VALUE) and lmdb:put("n" .. key, "0"))
+  keys[i] = key
 end
+
+local function measure(row)
+  local our_loop = assert(load(LOOP:format(row.code)))
+  local their_loop = row.lmdb ~= false and assert(load(LOOP:format(row.lmdb or row.code)))
+  local ours, theirs, ratios = {}, {}, {}
+  for round = 1, ROUNDS do
+    ours[round] = our_loop(kv, keys, round * row.calls, row.calls, VALUE, counters, store)
+    if their_loop then
+      theirs[round] = their_loop(lmdb, keys, round * row.calls, row.calls, VALUE)
+      ratios[round] = ours[round] / theirs[round]
+    end
+  end
+  local line = ("%-32s%10.2f"):format(row.name, median(ours))
+  if not their_loop then return line end
+  line = ("%s%10.2f%8.2f"):format(line, median(theirs), median(ratios))
+  if has_jit or count ~= 10000 then return line end
+  return ("%s%9.2f%s"):format(line, row.limit, median(ratios) > row.limit and "  SHORT" or "")
+end
+
+local title = ("%s, %d keys"):format(arg[-1], count)
+print(("%-32s%10s%10s%8s%9s"):format(title, "kv, us", "LMDB, us", "ratio", "at most"))
+for _, row in ipairs(ROWS) do print(measure(row)) end
 assert(store:close())
-os.execute("rm -r '" .. path .. "'")

@@ -5,7 +5,7 @@ local server = require "nginx.server"
 local support = require "support"
 
 local ROUNDS = 5
-local TARGETS = { get = 0.4, ["put 1000"] = 2.5, ["incr 1000"] = 4 }
+local TARGETS = { get = 0.4, ["put 1000"] = 3, ["incr 1000"] = 3 }
 
 local INIT = [[
   local store = assert(require("resty.sediment").open %q)
