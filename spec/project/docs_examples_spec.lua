@@ -172,12 +172,15 @@ describe("the manual's examples", function()
       disk.write(directory .. "/" .. block.code:match "^%-%- (%S+)", block.code)
     end
     assert.same({ "", 0 }, { scripts.run(directory, "fill.lua") })
-    local minutes = assert(support.open(directory .. "/shop"):topic("minutes", {}))
+    local edit = manual.read("docs/jobs.md"):match "%$ (sed %-i [^\n]+)"
+    scripts.shell("cd " .. scripts.quote(directory) .. " && " .. edit)
+    local pages = assert(support.open(directory .. "/shop"):kv("pages", { format = "json" }))
     local conf = manual.blocks("docs/jobs.md", "nginx")[1].code:gsub("/var/lib/app", directory)
     nginx = server.start { workers = 2, init_worker = conf:match "{(.*)}" }
-    assert(minutes:wait(5, 30000))
+    local deadline = os.time() + 60
+    while (pages:get "/page/1" or {}).visits ~= 333 and os.time() < deadline do pages:wait(100) end
     nginx:stop()
-    assert.matches("/page/0@2023-11-14T22:14=134 visits", support.words(minutes:records()), 1, true)
+    assert.equal(332, pages:get("/page/2").visits)
     assert.equal("", nginx:errors())
   end)
 

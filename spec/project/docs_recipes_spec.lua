@@ -35,9 +35,9 @@ describe("docs/recipes.md", function()
   local function records(store, name) return support.words(store:topic(name):records()) end
 
   it("has programs of at most 20 lines, and jobs of at most 30", function()
-    assert.equal(7, #blocks)
+    assert.equal(9, #blocks)
     for i, block in ipairs(blocks) do
-      local most = (i <= 4 or block.heading == "Per-minute totals") and 20 or 30
+      local most = (i <= 4 or block.code:find ":window") and 20 or 30
       assert.is_true(select(2, block.code:gsub("\n", "")) <= most, block.heading)
     end
   end)
@@ -190,6 +190,51 @@ describe("docs/recipes.md", function()
     assert.equal("shop/1970-01-01T00:00=3 shop/1970-01-01T00:01=4 shop/1970-01-01T00:02=8",
       records(store, "totals"))
     assert.equal("shop=oops shop=16 shop-", records(store, "bad-sales"))
+  end)
+
+  -- Two runs, with ties, large ids, binary and missing fields, and a late record.
+  local function run_on_visits(script)
+    local path = directory .. "/" .. script
+    disk.write(path, (disk.read(path):gsub("idle_ms = 10,", "")))
+    local store = open "store"
+    local visits = assert(store:topic("visits", { retention_ms = -1 }))
+    local function visit(minute, page, visitor)
+      assert(visits:append(page, visitor, { timestamp = (600 + minute) * 60000 }))
+    end
+    for i = 1, 100 do visit(1, ("/p%03d"):format(i), i % 50) end
+    for _, id in ipairs { ID, NEXT_ID, ID, "Zoë", "" } do visit(2, "/茶", id) end
+    sediment("run", script, "--store=store")
+    for _, id in ipairs { ID, NEXT_ID, "1", "\255\0", "a\nb" } do
+      visit(58, id, id)
+      visit(58, nil, ID)
+      visit(58, id, id)
+    end
+    visit(59, "/deleted", nil)
+    visit(61, "/next", ID)
+    visit(200, "/end", ID)
+    for _ = 1, 60 do visit(201, "/end", ID) end
+    visit(3, "/late", "late")
+    visit(202, "/end", ID)
+    sediment("run", script, "--store=store")
+    return store
+  end
+
+  it("the top ten of a sliding window", function()
+    local store = run_on_visits "top.lua"
+    local top, twice = store:kv "top", "2 1\n2 " .. ID .. "\n2 " .. NEXT_ID .. "\n2 a b\n2 \255\0\n"
+    assert.equal("5 /茶\n" .. twice .. "1 /p001\n1 /p002\n1 /p003\n1 /p004",
+      top:get "1970-01-01T11:00")
+    assert.equal(twice .. "1 /next", top:get "1970-01-01T11:05")
+    assert.same({ "1970-01-01T12:00", "1 /next" }, { top:range { reverse = true, limit = 1 }() })
+    assert.equal(6, store:topic("unranked"):latest())
+  end)
+
+  it("distinct visitors for each hour", function()
+    local store, counts = run_on_visits "visitors.lua", "1970-01-01T10\t56\n1970-01-01T11\t1\n"
+    assert.equal(counts, sediment("dump", "visitors", "--store=store"))
+    assert.equal("/deleted- /late=late", records(store, "uncounted"))
+    sediment("run", "visitors.lua", "--store=store", "--from=earliest")
+    assert.equal(counts, sediment("dump", "visitors", "--store=store"))
   end)
 
   it("a mirror into SQLite", function()
