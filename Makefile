@@ -158,13 +158,18 @@ $(O)/libsediment.a: $(CORE_OBJ) $(O)/mode
 
 pkg_config = $(shell for n in $(2); do pkg-config $(1) $$n 2>/dev/null && break; done)
 
-# The command and clusters load their modules from files, and the types are only annotations.
-PACKED := $(filter-out $(addprefix lua/sediment/,command/% kafka/% types% init.lua base/lazy.lua \
+# Clusters load their modules from files, and the types are only annotations.
+PACKED := $(filter-out $(addprefix lua/sediment/,kafka/% types% init.lua base/lazy.lua \
   base/source_tree.lua), $(sort $(wildcard lua/sediment/*.lua lua/sediment/*/*.lua lua/sediment/*/*/*.lua \
   lua/sediment/*/*/*/*.lua)))
 $(B)/lua.pack: $(PACKED) tools/pack-lua.sh
 	@mkdir -p $(@D)
 	$(call show,GEN) sh tools/pack-lua.sh $(PACKED) > $@.$$$$ && mv $@.$$$$ $@
+
+# The interpreter that compiles the bytecode of a module. If it is missing or cannot load what CC
+# builds, as in a cross build, the module gets no bytecode, and lua.code.log says why.
+bytecode_lua = $(shell for n in '$(LUA)' '$(LUA54)' '$(LUAJIT)' lua$(1) lua; do \
+  [ "$$(sh tools/lua-kind.sh "$$n" 2> /dev/null)" = $(1) ] && echo "$$n" && break; done)
 
 # LUA_FLAGS precedes CPPFLAGS, whose directories may hold the headers of another Lua.
 define module
@@ -173,8 +178,18 @@ $(B)/$(1)/obj/%.o: csrc/%.c Makefile
 	@mkdir -p $$(@D)
 	$$(COMPILE) -c -o $$@ $$<
 
-$(B)/$(1)/obj/lua/sources.o: $(B)/lua.pack
-$(B)/$(1)/obj/lua/sources.o: LUA_FLAGS = $$(CFLAGS_$(1)) -DSDML_PACK='"$(B)/lua.pack"'
+$(B)/$(1)/interpreter-id.so: LUA_FLAGS = $$(CFLAGS_$(1))
+$(B)/$(1)/interpreter-id.so: tools/interpreter-id.c csrc/lua/bytecode.c csrc/os/build_id.c Makefile
+	@mkdir -p $$(@D)
+	$$(COMPILE) $$(LDFLAGS) -shared -o $$@ $$(filter %.c,$$^)
+
+$(B)/$(1)/lua.code: $(B)/lua.pack $(B)/$(1)/interpreter-id.so tools/pack-bytecode.lua
+	$$(call show,GEN) new=$$@.$$$$$$$$; '$$(call bytecode_lua,$(1))' -E tools/pack-bytecode.lua \
+	  $$(word 2,$$^) < $$< > $$$$new 2> $$@.log || echo > $$$$new; mv $$$$new $$@
+
+$(B)/$(1)/obj/lua/sources.o: $(B)/lua.pack $(B)/$(1)/lua.code
+$(B)/$(1)/obj/lua/sources.o: LUA_FLAGS = $$(CFLAGS_$(1)) -DSDML_PACK='"$(B)/lua.pack"' \
+  -DSDML_CODE='"$(B)/$(1)/lua.code"'
 $(O)/$(1)/sediment/core.so: $$(LUA_SRC:csrc/%.c=$(B)/$(1)/obj/%.o) $$(CORE_OBJ) $(O)/mode
 	@mkdir -p $$(@D)
 	$$(LINK) -shared -o $$@ $$(filter %.o,$$^) $$(LDLIBS)

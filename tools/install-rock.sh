@@ -37,7 +37,7 @@ fi
 out=$(mktemp -d)
 trap 'rm -rf "$out"' EXIT
 trap 'exit 130' INT TERM HUP
-make -j"$(nproc)" V= O="$out" CODEC_DIR="$out/codecs" "CFLAGS_$kind=$includes" \
+make -j"$(nproc)" V= LUA="$lua" O="$out" CODEC_DIR="$out/codecs" "CFLAGS_$kind=$includes" \
     KAFKA_CFLAGS= KAFKA_LIBS=-lrdkafka "$out/$kind/$module"
 
 install -D -m 755 "$out/$kind/$module" "$LIBDIR/$module"

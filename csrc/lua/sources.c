@@ -2,13 +2,16 @@
 **
 ** The module embeds the files that it was built with. A copy is used only while the file has the
 ** same size and modification time, which is Python's rule for its compiled files. Any other file
-** is read, so an edited or patched one takes effect without a build. */
+** is read, so an edited or patched one takes effect without a build.
+**
+** It also embeds their bytecode, which only the interpreter that compiled it uses. */
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/mem.h"
+#include "lua/bytecode.h"
 #include "lua/local.h"
 #include "os/user_file.h"
 
@@ -23,15 +26,25 @@ __asm__(".pushsection .rodata\n"
         ".incbin \"" SDML_PACK "\"\n"
         "sdml_pack_end:\n"
         ".byte 0\n"
+        ".globl sdml_code\n"
+        ".hidden sdml_code\n"
+        "sdml_code:\n"
+#ifdef SDML_CODE /* tools/pack-bytecode.lua describes the format. */
+        ".incbin \"" SDML_CODE "\"\n"
+#endif
+        ".byte 0\n"
         ".popsection\n");
 extern const char sdml_pack[] __attribute__((visibility("hidden")));
 extern const char sdml_pack_end[] __attribute__((visibility("hidden")));
+extern const char sdml_code[] __attribute__((visibility("hidden")));
 
 typedef struct source {
   const char *name; /* In the pack, without a NUL. */
   size_t name_size;
   const char *text; /* In the pack or in `file`; NULL if the file does not exist. */
   size_t size;
+  const char *body;
+  size_t body_size; /* 0 if there is no bytecode for this text and interpreter. */
   struct timespec modified;
   sdm_buf file;
 } source;
@@ -69,45 +82,95 @@ static sources *parse_pack(void) {
   return all;
 }
 
-static bool refresh(source *s, const char *directory, const char *suffix) {
-  char path[PATH_MAX];
-  int size = snprintf(path, sizeof path, "%s%.*s%s", directory, (int)s->name_size, s->name, suffix);
-  if (size < 0 || (size_t)size >= sizeof path) return false;
-  if (s->text && sdm_user_file_matches(path, s->size, s->modified)) return true;
+static void add_bytecode(lua_State *L, sources *all) {
+  char id[SDML_INTERPRETER_ID];
+  if (!sdml_interpreter_id(L, id)) return;
+  size_t id_size = strlen(id);
+  if (strncmp(sdml_code, id, id_size) != 0 || sdml_code[id_size] != '\n') return;
+  const char *sizes = sdml_code + id_size + 1, *body = strchr(sizes, '\n') + 1;
+  for (source *s = all->items; s < all->items + all->count; s++) {
+    char *end = NULL;
+    s->body = body;
+    s->body_size = strtoul(sizes, &end, 10);
+    body += s->body_size;
+    sizes = end;
+  }
+}
+
+static bool read_file(source *s, const char *path) {
   if (sdm_user_file_read(path, &s->file) != 0) return false;
-  s->size = s->file.size - 1;
-  s->text = s->size > 0 ? (const char *)s->file.data : NULL;
+  size_t size = s->file.size - 1;
+  /* Some installers change only the modification times. */
+  if (s->text && size == s->size && memcmp(s->text, s->file.data, size) == 0) {
+    sdm_buf_free(&s->file);
+    return true;
+  }
+  s->size = size;
+  s->text = size > 0 ? (const char *)s->file.data : NULL;
+  s->body_size = 0;
   return true;
 }
 
-/* core.read_sources(directory, suffix) -> sources, { name, ... } | nil if a file cannot be read */
-static int read_sources(lua_State *L) {
+static bool refresh(sources *all, const char *directory, const char *suffix) {
+  char path[PATH_MAX];
+  size_t fixed = strlen(directory) + strlen(suffix);
+  if (fixed >= sizeof path) return false;
+  char *name = stpcpy(path, directory);
+  int fd = sdm_user_directory_open(directory);
+  source *s = all->items;
+  for (; s < all->items + all->count && fixed + s->name_size < sizeof path; s++) {
+    stpcpy(mempcpy(name, s->name, s->name_size), suffix);
+    if (s->text && sdm_user_file_matches(fd, name, s->size, s->modified)) continue;
+    if (!read_file(s, path)) break;
+  }
+  sdm_user_directory_close(fd);
+  return s == all->items + all->count;
+}
+
+/* "table/kv/init" is the module "sediment.table.kv". */
+static void push_module_name(lua_State *L, const source *s) {
+  char name[sizeof "sediment." + PATH_MAX];
+  char *end = mempcpy(stpcpy(name, "sediment."), s->name, s->name_size);
+  if (memcmp(end - strlen("/init"), "/init", strlen("/init")) == 0) end -= strlen("/init");
+  for (char *c = name; c < end; c++) {
+    if (*c == '/') *c = '.';
+  }
+  lua_pushlstring(L, name, (size_t)(end - name));
+}
+
+/* core.open_sources(directory, suffix) -> sources, { [module] = index } | nil if one is unreadable */
+static int open_sources(lua_State *L) {
   const char *directory = luaL_checkstring(L, 1), *suffix = luaL_checkstring(L, 2);
   sdml_held *held = sdml_hold(L, release);
   sources *all = held->memory = parse_pack();
   if (!all) return 0;
-  lua_createtable(L, (int)all->count, 0);
-  int listed = 0;
-  for (source *s = all->items; s < all->items + all->count; s++) {
-    if (!refresh(s, directory, suffix)) return 0;
-    if (!s->text) continue;
-    lua_pushlstring(L, s->name, s->name_size);
-    lua_rawseti(L, -2, ++listed);
+  add_bytecode(L, all);
+  if (!refresh(all, directory, suffix)) return 0;
+  lua_createtable(L, 0, (int)all->count);
+  for (size_t i = all->count; i-- > 0;) { /* Backwards, so that x.lua hides x/init.lua. */
+    if (!all->items[i].text) continue;
+    push_module_name(L, &all->items[i]);
+    lua_pushinteger(L, (lua_Integer)i);
+    lua_rawset(L, -3);
   }
   return 2;
 }
 
-/* core.compile_source(sources, name, chunk name) -> function | nil if it has no such text */
-static int compile_source(lua_State *L) {
-  const sources *all = ((sdml_held *)luaL_checkudata(L, 1, SDML_HELD))->memory;
-  size_t size = 0;
-  const char *name = luaL_checklstring(L, 2, &size), *chunk_name = luaL_checkstring(L, 3);
-  for (size_t i = 0; all && i < all->count; i++) {
-    const source *s = &all->items[i];
-    if (!s->text || s->name_size != size || memcmp(s->name, name, size) != 0) continue;
-    return luaL_loadbuffer(L, s->text, s->size, chunk_name) == 0 ? 1 : lua_error(L);
-  }
-  return 0;
+/* core.load_source(sources, index, directory, suffix) -> function, whether it is from bytecode
+** Returns nothing once the sources have been finalized. */
+static int load_source(lua_State *L) {
+  const sdml_held *held = luaL_checkudata(L, 1, SDML_HELD);
+  const sources *all = held->memory;
+  size_t index = (size_t)luaL_checkinteger(L, 2);
+  const char *directory = luaL_checkstring(L, 3), *suffix = luaL_checkstring(L, 4);
+  if (!all || index >= all->count || !all->items[index].text) return 0;
+  const source *s = &all->items[index];
+  lua_pushlstring(L, s->name, s->name_size);
+  const char *chunk_name = lua_pushfstring(L, "@%s%s%s", directory, lua_tostring(L, -1), suffix);
+  bool is_bytecode = s->body_size > 0 && sdml_load_body(L, s->body, s->body_size, chunk_name);
+  if (!is_bytecode && luaL_loadbuffer(L, s->text, s->size, chunk_name) != 0) return lua_error(L);
+  lua_pushboolean(L, is_bytecode);
+  return 2;
 }
 
 /* core.call_uninterrupted(f, ...) -> its result
@@ -126,8 +189,8 @@ static int call_uninterrupted(lua_State *L) {
 
 void sdml_add_sources(lua_State *L) {
   static const luaL_Reg functions[] = {
-      {"read_sources", read_sources},
-      {"compile_source", compile_source},
+      {"open_sources", open_sources},
+      {"load_source", load_source},
       {"call_uninterrupted", call_uninterrupted},
       {NULL, NULL},
   };

@@ -53,9 +53,17 @@ bool sdm_user_file_changed_within(const char *path, int64_t ms) {
   return llabs(sdm_wall_ms() - changed_ms) < ms;
 }
 
-bool sdm_user_file_matches(const char *path, size_t size, struct timespec modified) {
+int sdm_user_directory_open(const char *path) {
+  return open(path, O_PATH | O_DIRECTORY | O_CLOEXEC);
+}
+
+void sdm_user_directory_close(int directory) {
+  if (directory >= 0) close(directory);
+}
+
+bool sdm_user_file_matches(int directory, const char *name, size_t size, struct timespec modified) {
   struct stat info;
-  return stat(path, &info) == 0 && (size_t)info.st_size == size &&
+  return fstatat(directory, name, &info, 0) == 0 && (size_t)info.st_size == size &&
          info.st_mtim.tv_sec == modified.tv_sec &&
          (info.st_mtim.tv_nsec == modified.tv_nsec || info.st_mtim.tv_nsec == 0);
 }

@@ -16,6 +16,10 @@ int sdm_user_file_read(const char *path, sdm_buf *out);
 bool sdm_user_file_changed_within(const char *path, int64_t ms);
 
 /* Whether the file has this size and modification time. Archives drop the nanoseconds. */
-bool sdm_user_file_matches(const char *path, size_t size, struct timespec modified);
+bool sdm_user_file_matches(int directory, const char *name, size_t size, struct timespec modified);
+
+/* Returns a descriptor for sdm_user_file_matches, or -1, in which no file matches. */
+int sdm_user_directory_open(const char *path);
+void sdm_user_directory_close(int directory);
 
 #endif

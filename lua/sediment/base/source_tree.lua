@@ -4,7 +4,7 @@ local core = require "sediment.core"
 local searchpath, loadfile = package.searchpath, loadfile
 
 ---@class sediment.source_tree
----@field has table<string, true> the modules; none unless `require` would find them all there
+---@field has table<string, integer> the modules; none unless `require` would find them all there
 ---@field compile fun(name: string): function
 
 local function has_directory(path)
@@ -29,13 +29,10 @@ local function is_overridden(anchor, directory, names)
   end
 end
 
-local function new_compiler(sources, directory, suffix)
+local function new_compiler(sources, has, directory, suffix)
   local path = package.path
   return function(name)
-    local file = name:sub(#"sediment." + 1):gsub("%.", "/")
-    local index = file .. "/init"
-    return core.compile_source(sources, file, "@" .. directory .. file .. suffix)
-      or core.compile_source(sources, index, "@" .. directory .. index .. suffix)
+    return core.load_source(sources, has[name], directory, suffix)
       -- The text is gone in the last finalizers of a Lua state.
       or assert(loadfile(assert(searchpath(name, path))))
   end
@@ -55,14 +52,10 @@ return function(anchor, source)
   local found = searchpath and searchpath(anchor, package.path) or ""
   local directory, suffix = found:match "^(.*sediment/)base/[%a_]+([^/]*)$"
   local is_loaded_from_there = source == "@" .. found or not source:find "^@"
-  local sources, names
+  local sources, has
   if directory and is_loaded_from_there and has_standard_search() then
-    sources, names = core.read_sources(directory, suffix)
-  end
-  local has = {}
-  for _, file in ipairs(names or {}) do
-    has["sediment." .. file:gsub("/init$", ""):gsub("/", ".")] = true
+    sources, has = core.open_sources(directory, suffix)
   end
   if not sources or is_overridden(anchor, directory, has) then has = {} end
-  return { has = has, compile = new_compiler(sources, directory, suffix) }
+  return { has = has, compile = new_compiler(sources, has, directory, suffix) }
 end
