@@ -162,7 +162,7 @@ pkg_config = $(shell for n in $(2); do pkg-config $(1) $$n 2>/dev/null && break;
 PACKED := $(filter-out $(addprefix lua/sediment/,kafka/% types% init.lua base/lazy.lua \
   base/source_tree.lua), $(sort $(wildcard lua/sediment/*.lua lua/sediment/*/*.lua lua/sediment/*/*/*.lua \
   lua/sediment/*/*/*/*.lua)))
-$(B)/lua.pack: $(PACKED) tools/pack-lua.sh
+$(B)/lua.pack: $(PACKED) tools/pack-lua.sh Makefile
 	@mkdir -p $(@D)
 	$(call show,GEN) sh tools/pack-lua.sh $(PACKED) > $@.$$$$ && mv $@.$$$$ $@
 

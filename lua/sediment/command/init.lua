@@ -99,6 +99,7 @@ return function(arguments)
   local parser = define(argparse, modules, needed(arguments[1]), arguments)
   local given = parser:parse(arguments)
   given.ends_literally = select(2, dashes.split(arguments))
+  collectgarbage "restart"
   local ok, status = pcall(perform, modules[given.command], given, parser)
   if ok then return status end
   text.complain("sediment " .. given.command, require "sediment.base.check".bare(tostring(status)))
