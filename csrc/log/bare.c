@@ -25,12 +25,13 @@ static void set_start(sdm_log *l, int64_t kept) {
 }
 
 /* A broker's segments are told by its snapshots; it may have cleaned them. */
-static int read_state(sdm_log *l) {
+static int read_state(sdm_log *l, sdm_names *names) {
   sdm_state_file state;
-  int64_t broker_end;
+  sdm_names_clear(names);
   int rc = sdm_log_state_read(l->fs, l->dir, &state);
-  if (rc == 0) rc = sdm_broker_end(l->fs, l->dir, &broker_end);
+  if (rc == 0) rc = l->fs->list(l->fs, l->dir, names);
   if (rc < 0) return rc;
+  int64_t broker_end = sdm_broker_end(names);
   sdm_mutex_lock(&l->lock);
   l->bare_state = state;
   atomic_store(&l->bare_cleaned_end, state.sequence == 0 || state.damaged ? INT64_MAX : larger(state.cleaned_end, broker_end));
@@ -38,10 +39,10 @@ static int read_state(sdm_log *l) {
   return 0;
 }
 
-static int refresh(sdm_log *l) {
+static int refresh(sdm_log *l, sdm_names *names) {
   int64_t start = -1;
   int rc = sdm_log_reload_bare(l);
-  if (rc == 0) rc = read_state(l);
+  if (rc == 0) rc = read_state(l, names);
   if (rc < 0) return rc;
   sdm_mutex_lock(&l->lock);
   sdm_segment *last = sdm_segment_ref(l->active);
@@ -56,21 +57,28 @@ static int refresh(sdm_log *l) {
 }
 
 /* A broker that is cleaning or deleting changes the files between a look at the folder and one at them. */
-int sdm_bare_refresh(sdm_log *l) {
+static int attach_or_refresh(sdm_log *l, int tries, sdm_names *names) {
   sdm_log_warm(l);
   /* Every writer, a broker too, removes the marker before it changes a partition. */
   uint64_t stamp = l->env ? sdm_file_stamp(l->env->fs, l->env->root, SDM_CLEAN_SHUTDOWN_NAME) : 0;
   if (stamp != 0 && stamp == atomic_load(&l->bare_stamp)) return 0;
-  int rc = sdm_attach_current_page(l, 1);
+  int rc = sdm_attach_current_page(l, tries);
   if (rc != 0) return rc < 0 ? rc : 0;
   rc = SDM_BUSY;
   for (int i = 0; rc == SDM_BUSY && i < SDM_AWAIT_MAX; i++) {
     if (i > 0) sdm_log_pause(i - 1);
-    rc = refresh(l);
+    rc = refresh(l, names);
   }
   if (rc == 0 && (rc = sdm_attach_leftover_page(l)) == 1) return 0;
   if (rc == 0) atomic_store(&l->bare_stamp, stamp);
   return rc == SDM_BUSY ? sdm_fail(SDM_BUSY, "%s: its segments keep changing; try again", l->dir) : rc;
+}
+
+int sdm_bare_refresh(sdm_log *l) {
+  sdm_names names = {0};
+  int rc = attach_or_refresh(l, 1, &names);
+  sdm_names_clear(&names);
+  return rc;
 }
 
 /* ---- what is missing ---- */
@@ -78,10 +86,10 @@ int sdm_bare_refresh(sdm_log *l) {
 enum { PATIENCE = 8 };
 
 /* What a broker just deletes or puts in its place may look as if it was missing. */
-static int check_none_lost(sdm_log *l) {
-  int rc = SDM_CORRUPT;
-  for (int i = 0; rc == SDM_CORRUPT && i < PATIENCE; i++) {
-    if (i > 0) sdm_log_pause(i);
+static int check_none_lost(sdm_log *l, const sdm_names *names) {
+  int rc = sdm_check_none_lost_in(l->fs, l->dir, names);
+  for (int i = 1; rc == SDM_CORRUPT && i < PATIENCE; i++) {
+    sdm_log_pause(i);
     rc = sdm_check_none_lost(l->fs, l->dir);
   }
   return rc;
@@ -126,8 +134,9 @@ int sdm_bare_open(sdm_log *l) {
   enum { TRIES = 30 };
   l->bare_end.active_base = l->bare_stop = -1;
   atomic_store(&l->bare_cleaned_end, INT64_MAX);
-  int rc = sdm_attach_current_page(l, TRIES);
-  if (rc != 0) return rc < 0 ? rc : 0;
-  rc = sdm_bare_refresh(l);
-  return rc == 0 ? check_none_lost(l) : rc;
+  sdm_names names = {0}; /* It stays empty if a writer's page is attached. */
+  int rc = attach_or_refresh(l, TRIES, &names);
+  if (rc == 0) rc = check_none_lost(l, &names);
+  sdm_names_clear(&names);
+  return rc;
 }

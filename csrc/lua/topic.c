@@ -276,12 +276,13 @@ static void push_value(lua_State *L, const sdm_value *v) {
 static int push_configs(lua_State *L, bool with_source) {
   static const char *const sources[] = { "default", "store", "topic" };
   sdml_topic *t = timeless_self(L);
+  int rc = sdm_topic_check(t->topic);
+  if (rc < 0) return sdml_fail(L, rc);
   size_t count = sdm_config_count();
   lua_createtable(L, 0, (int)count);
   for (size_t i = 0; i < count; i++) {
     sdm_described d;
-    int rc = sdm_topic_describe(t->topic, i, &d);
-    if (rc < 0) return sdml_fail(L, rc);
+    sdm_topic_checked_describe(t->topic, i, &d);
     if (with_source) lua_createtable(L, 0, 2);
     push_value(L, &d.value);
     if (with_source) {

@@ -138,6 +138,15 @@ int sdm_directory_pin(sdm_fs *fs, const char *path, sdm_pin_mode mode, sdm_fs **
   return 0;
 }
 
+void sdm_fs_hold_directory(sdm_fs *fs) {
+  sdm_directory *d = fs->directory;
+  if (!d || atomic_load(&d->fd_users) > 0) return;
+  d->fd = reopen(d);
+  if (d->fd < 0) return;
+  atomic_store(&d->fd_users, 1);
+  atomic_store(&d->held, true);
+}
+
 void sdm_fs_close_directory(sdm_fs *fs) {
   sdm_directory *d = fs->directory;
   if (d && atomic_exchange(&d->held, false)) return_descriptor(d);

@@ -43,6 +43,13 @@ int64_t sdm_fs_skip_hole(sdm_file *f, int64_t position) {
   return data > position ? data : position;
 }
 
+int sdm_file_opened_size(sdm_fs *fs, sdm_file *f, int64_t *size) {
+  sdm_file_info info = {.size = f->opened_size};
+  int rc = f->has_opened_size ? 0 : fs->info(f, &info);
+  *size = info.size;
+  return rc;
+}
+
 int sdm_fs_read_all(sdm_fs *fs, const char *path, size_t limit, char **bytes, size_t *size) {
   sdm_file *f;
   sdm_file_info info;
@@ -50,7 +57,7 @@ int sdm_fs_read_all(sdm_fs *fs, const char *path, size_t limit, char **bytes, si
   size_t got = 0;
   int rc = fs->open(fs, path, SDM_OPEN_READ, &f);
   if (rc < 0) return rc;
-  rc = fs->info(f, &info);
+  rc = sdm_file_opened_size(fs, f, &info.size);
   if (rc == 0 && (uint64_t)info.size > limit) rc = sdm_fail(SDM_CORRUPT, "%s has %lld bytes; the limit is %zu", path, (long long)info.size, limit);
   if (rc < 0) goto out;
   data = sdm_malloc((size_t)info.size + 1);

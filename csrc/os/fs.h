@@ -46,6 +46,8 @@ typedef struct sdm_names {  /* a directory's entries, sorted, without "." and ".
 struct sdm_file {
   sdm_fs *fs;
   char *path;               /* for messages; follows sdm_file_renamed */
+  bool has_opened_size;     /* for sdm_file_opened_size */
+  int64_t opened_size;
 };
 
 struct sdm_fs {
@@ -95,6 +97,8 @@ int sdm_fs_pin(sdm_fs *fs, const char *path, sdm_pin_mode mode, sdm_fs **out);
 sdm_fs *sdm_fs_ref(sdm_fs *fs);
 void sdm_fs_unref(sdm_fs *fs);                             /* accepts NULL */
 void sdm_fs_close_directory(sdm_fs *fs);                   /* releases the descriptor; later calls work as with SDM_PIN_VERIFY */
+/* Tries to keep a descriptor until that call. No other thread may be using the table. */
+void sdm_fs_hold_directory(sdm_fs *fs);
 int sdm_fs_set_mode(sdm_fs *fs, unsigned mode);            /* of the pinned directory */
 int sdm_fs_inherit_permissions(sdm_fs *fs);                /* gives the pinned directory the permissions of a new entry */
 int sdm_fs_follow_owner(sdm_fs *fs, const char *path);     /* new entries follow this file if it belongs to neither root nor the store's owner */
@@ -107,6 +111,8 @@ void sdm_fs_remove_scratch(sdm_fs *fs, const char *dir);   /* those that crashed
 /* Conveniences over the table. */
 int sdm_fs_open_in(sdm_fs *fs, const char *dir, const char *name, int flags, sdm_file **out);
 int sdm_fs_info_in(sdm_fs *fs, const char *dir, const char *name, sdm_file_info *out);
+/* The size of a file that was just opened, without a system call if opening has found it. */
+int sdm_file_opened_size(sdm_fs *fs, sdm_file *f, int64_t *size);
 /* Returns the end of the hole at `position`, or `position` if there is none or it is unknown. */
 int64_t sdm_fs_skip_hole(sdm_file *f, int64_t position);
 int sdm_fs_read_all(sdm_fs *fs, const char *path, size_t limit, char **bytes, size_t *size);   /* NUL added; SDM_CORRUPT over limit */

@@ -30,9 +30,10 @@ typedef struct posix_file {
 static int fd_of(const sdm_file *f) { return ((const posix_file *)f)->descriptor.fd; }
 
 /* Only regular files: a FIFO or a device in a file's place must neither block us nor be written to. */
-static int check_regular(int fd, const char *path) {
+static int check_regular(int fd, const char *path, int64_t *size) {
   struct stat st;
   if (fstat(fd, &st) < 0) return sdm_fail_errno(errno, "stat %s", path);
+  *size = st.st_size;
   return S_ISREG(st.st_mode) ? 0 : sdm_fail(SDM_IO, "%s is not a regular file; move it away", path);
 }
 
@@ -55,12 +56,13 @@ static int open_path(sdm_fs *fs, const char *path, int mode) {
 }
 
 /* What is written is never elsewhere: a link in a file's place would lead to a file that nobody meant. */
-static int open_fd(sdm_fs *fs, const char *path, int flags) {
+static int open_fd(sdm_fs *fs, const char *path, int flags, sdm_file *f) {
   int mode = O_NONBLOCK | (flags & SDM_OPEN_WRITE ? O_RDWR | O_NOFOLLOW : O_RDONLY) | (flags & SDM_OPEN_CREATE ? O_CREAT : 0), emptied = 0;
   int fd = open_path(fs, path, mode);
   if (fd < 0 && errno == ELOOP) return sdm_fail(SDM_IO, "%s is a symbolic link, which Sediment does not write through; replace it with a regular file", path);
   if (fd < 0) return sdm_fail_errno(errno, "open %s", path);
-  int rc = flags & SDM_OPEN_DIRECTORY ? 0 : check_regular(fd, path);
+  int rc = flags & SDM_OPEN_DIRECTORY ? 0 : check_regular(fd, path, &f->opened_size);
+  f->has_opened_size = !(flags & (SDM_OPEN_DIRECTORY | SDM_OPEN_FRESH));
   if (rc == 0 && flags & SDM_OPEN_FRESH) UNINTERRUPTED(emptied, ftruncate(fd, 0));
   if (emptied < 0) rc = sdm_fail_errno(errno, "truncate %s", path);
   if (rc == 0) return fd;
@@ -71,7 +73,7 @@ static int open_fd(sdm_fs *fs, const char *path, int flags) {
 static int open_descriptor(sdm_fs *fs, const char *path, int flags, posix_file *f) {
   f->close_on_fork = flags & SDM_OPEN_LOCKS;
   if (f->close_on_fork) sdm_close_on_fork_begin();
-  f->descriptor.fd = open_fd(fs, path, flags);
+  f->descriptor.fd = open_fd(fs, path, flags, &f->file);
   if (f->close_on_fork) sdm_close_on_fork_end(&f->descriptor);
   return f->descriptor.fd;
 }

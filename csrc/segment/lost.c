@@ -46,7 +46,7 @@ bool sdm_segment_is_lost(const sdm_names *names, size_t i, int64_t *base) {
   return kind == SDM_FILE_DIGEST && !has_log(names, i, *base);
 }
 
-static int check(sdm_fs *fs, const char *dir, const sdm_names *names) {
+int sdm_check_none_lost_in(sdm_fs *fs, const char *dir, const sdm_names *names) {
   int64_t swap_from, swap_to;
   bool begun = false;
   int rc = sdm_swap_pending(fs, dir, names, &swap_from, &swap_to);
@@ -67,7 +67,7 @@ static int check(sdm_fs *fs, const char *dir, const sdm_names *names) {
 int sdm_check_none_lost(sdm_fs *fs, const char *dir) {
   sdm_names names = {0};
   int rc = fs->list(fs, dir, &names);
-  if (rc == 0) rc = check(fs, dir, &names);
+  if (rc == 0) rc = sdm_check_none_lost_in(fs, dir, &names);
   sdm_names_clear(&names);
   return rc;
 }

@@ -119,7 +119,7 @@ static bool has(const folder *d, int64_t base, const char *extension) {
 /* A deletion takes the oldest segments, below the log start, a broker's all files but the digest, which it does not know, and a loss of power what was not
 ** saved. So a .log behind the first that is missing while the others are there, among offsets that are known to have been there, was lost. */
 static bool seems_lost(const folder *d, const entry *e, size_t logs_before) {
-  return e->kind == SDM_FILE_DIGEST && (logs_before > 0 || sdm_names_has(&d->names, SDM_TIERED_NAME)) && e->base >= d->known_from && e->base < d->known_to && has(d, e->base, "timeindex") && !has(d, e->base, "log");
+  return e->kind == SDM_FILE_DIGEST && (logs_before > 0 || sdm_names_has(&d->names, SDM_TIERED_NAME)) && e->base >= d->known_from && e->base < d->known_to && has(d, e->base, "timeindex");
 }
 
 /* Binds the digest of `base` to an empty file of that name. 0: there is no digest that says anything. */
@@ -148,6 +148,17 @@ static int stand_in(folder *d, int64_t base) {
   return rc == 0 ? told : rc;
 }
 
+/* The files of a segment are neighbors in the sorted listing. */
+static bool has_log_beside(const folder *d, size_t i) {
+  char *const *names = d->names.items;
+  const char *name = names[i];
+  while (i > 0 && strncmp(names[i - 1], name, 20) == 0) i--;
+  for (; i < d->names.count && strncmp(names[i], name, 20) == 0; i++) {
+    if (strcmp(names[i] + 20, ".log") == 0) return true;
+  }
+  return false;
+}
+
 /* Sorted names put 0042.digest and .index before 0042.log, so the .log is looked for. Returns the bases of the plain logs. */
 static int drop_orphans(folder *d, int64_t **bases, size_t *count) {
   int rc = 0;
@@ -157,24 +168,39 @@ static int drop_orphans(folder *d, int64_t **bases, size_t *count) {
   for (size_t i = 0; rc == 0 && i < d->names.count; i++) {
     entry e;
     if (sdm_segment_name_decode(d->names.items[i], &e.base, &e.kind, &e.suffix) < 0 || *e.suffix) continue;
+    if (e.kind != SDM_FILE_LOG && has_log_beside(d, i)) continue;
     if (seems_lost(d, &e, *count)) rc = stand_in(d, e.base);
     if (rc == 1 || e.kind == SDM_FILE_LOG) (*bases)[(*count)++] = e.base;
-    else if (rc == 0 && !has(d, e.base, "log")) rc = unlink_name(d, d->names.items[i]);
+    else if (rc == 0) rc = unlink_name(d, d->names.items[i]);
     if (rc == 1) rc = 0;
   }
   return rc;
 }
 
-int sdm_recover_files(sdm_fs *fs, const char *dir, int64_t known_from, int64_t known_to, int64_t **bases, size_t *count) {
+static bool has_leftovers(const folder *d) {
+  for (size_t i = 0; i < d->names.count; i++) {
+    const char *name = d->names.items[i];
+    if (strchr(name, '.') != strrchr(name, '.') || strcmp(name, SDM_SWAP_NAME) == 0) return true;
+  }
+  return false;
+}
+
+static int resolve_leftovers(folder *d) {
+  /* An unfinished copy would outlive the deletion of its records. */
+  int rc = unlink_where(d, ".tmp", 0, INT64_MAX);
+  if (rc == 0) rc = unlink_where(d, ".deleted", 0, INT64_MAX);
+  if (rc == 0) rc = undo_cleaned(d);
+  if (rc == 0) rc = list(d);
+  if (rc == 0) rc = finish_swaps(d);
+  return rc == 0 ? list(d) : rc;
+}
+
+int sdm_recover_files(sdm_fs *fs, const char *dir, int64_t known_from, int64_t known_to,
+                      sdm_rewrites *rewrites, int64_t **bases, size_t *count) {
   folder d = {.fs = fs, .dir = dir, .known_from = known_from, .known_to = known_to};
   *bases = NULL;
-  int rc = list(&d);
-  if (rc == 0) rc = unlink_where(&d, ".tmp", 0, INT64_MAX);          /* An unfinished copy would outlive the deletion of its records. */
-  if (rc == 0) rc = unlink_where(&d, ".deleted", 0, INT64_MAX);
-  if (rc == 0) rc = undo_cleaned(&d);
-  if (rc == 0) rc = list(&d);
-  if (rc == 0) rc = finish_swaps(&d);
-  if (rc == 0) rc = list(&d);
+  int rc = rewrites ? sdm_rewrites_find(fs, dir, &d.names, rewrites) : list(&d);
+  if (rc == 0 && has_leftovers(&d)) rc = resolve_leftovers(&d);
   if (rc == 0) rc = drop_orphans(&d, bases, count);
   sdm_names_clear(&d.names);
   if (rc < 0) {

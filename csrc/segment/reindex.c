@@ -84,7 +84,8 @@ static bool sound(sdm_segment *s, sdm_file_kind kind, int64_t entry, int64_t siz
   sdm_file_info info;
   uint8_t ends[2 * SDM_TIMEINDEX_ENTRY];
   size_t got, have = 0;
-  if (sdm_segment_file(s, kind, &f) < 0 || s->fs->info(f, &info) < 0 || info.size % entry != 0) return false;
+  if (sdm_segment_file(s, kind, &f) < 0) return false;
+  if (sdm_file_opened_size(s->fs, f, &info.size) < 0 || info.size % entry != 0) return false;
   *entries = info.size / entry;
   for (int64_t i = 0; i < *entries; i += *entries > 1 ? *entries - 1 : 1) {
     if (s->fs->read(f, ends + have, (size_t)entry, i * entry, &got) < 0 || got < (size_t)entry) return false;
@@ -99,7 +100,7 @@ static bool may_be_empty(sdm_segment *s, int64_t size, int64_t index_entries, in
   sdm_scanner scan = {0};
   sdm_file *f;
   sdm_batch b;
-  if (size == 0 || (index_entries > 0 && time_entries > 0)) return true;
+  if (size == 0 || (time_entries > 0 && (index_entries > 0 || size < SDM_SURELY_INDEXED))) return true;
   if (sdm_segment_file(s, SDM_FILE_LOG, &f) < 0) return true;
   sdm_scanner_start(&scan, f, 0, size);
   int rc = sdm_scan_header(&scan, &b);
@@ -110,6 +111,7 @@ static bool may_be_empty(sdm_segment *s, int64_t size, int64_t index_entries, in
 
 bool sdm_indexes_sound(sdm_segment *s, int64_t size, int64_t next_base, bool closed) {
   int64_t entries, times;
+  sdm_segment_close_files(s); /* Opening them finds their current sizes. */
   bool ok = sound(s, SDM_FILE_INDEX, SDM_INDEX_ENTRY, size, next_base, &entries) &&
             sound(s, SDM_FILE_TIMEINDEX, SDM_TIMEINDEX_ENTRY, size, next_base, &times) && (!closed || may_be_empty(s, size, entries, times));
   sdm_segment_close_files(s);

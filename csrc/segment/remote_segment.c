@@ -83,7 +83,7 @@ static int remote_open(sdm_fs *fs, const char *path, int flags, sdm_file **out) 
   if (rc != 0) return rc;
   remote_file *f = sdm_malloc(sizeof *f + strlen(path) + 1);
   if (!f) return sdm_no_memory();
-  f->file = (sdm_file){fs, memcpy(f->path, path, strlen(path) + 1)};
+  f->file = (sdm_file){.fs = fs, .path = memcpy(f->path, path, strlen(path) + 1)};
   f->kind = kind;
   f->object = (sdm_cached_object){r->remote, r->id + kind, r->uploaded.objects[kind].size, ""};
   snprintf(f->object.key, sizeof f->object.key, "%s", path + r->key_start);

@@ -12,7 +12,16 @@
 static const char *const EXTENSIONS[SDM_FILE_KINDS] = {"log", "index", "timeindex", "txnindex", "digest"};
 
 char *sdm_segment_path(const char *dir, int64_t base_offset, sdm_file_kind kind, const char *suffix) {
-  return sdm_format("%s/%020lld.%s%s", dir, (long long)base_offset, EXTENSIONS[kind], suffix);
+  enum { DIGITS = 20 };
+  const char *extension = EXTENSIONS[kind];
+  char *path = sdm_malloc(strlen(dir) + DIGITS + strlen(extension) + strlen(suffix) + sizeof "/.");
+  if (!path) return NULL;
+  /* printf would cost half as much as the system call that takes the path. */
+  char *digits = stpcpy(stpcpy(path, dir), "/");
+  uint64_t rest = (uint64_t)base_offset;
+  for (int i = DIGITS - 1; i >= 0; i--, rest /= 10) digits[i] = (char)('0' + rest % 10);
+  stpcpy(stpcpy(stpcpy(digits + DIGITS, "."), extension), suffix);
+  return path;
 }
 
 int sdm_segment_name_decode(const char *name, int64_t *base_offset, sdm_file_kind *kind, const char **suffix) {
@@ -386,14 +395,10 @@ bool sdm_snapshot_name_decode(const char *name, int64_t *offset) {
   return true;
 }
 
-int sdm_broker_end(sdm_fs *fs, const char *dir, int64_t *end) {
-  sdm_names names = {0};
-  int64_t offset;
-  *end = -1;
-  int rc = fs->list(fs, dir, &names);
-  for (size_t i = 0; i < names.count; i++) {
-    if (sdm_snapshot_name_decode(names.items[i], &offset) && offset > *end) *end = offset;
+int64_t sdm_broker_end(const sdm_names *names) {
+  int64_t offset, end = -1;
+  for (size_t i = 0; i < names->count; i++) {
+    if (sdm_snapshot_name_decode(names->items[i], &offset) && offset > end) end = offset;
   }
-  sdm_names_clear(&names);
-  return rc;
+  return end;
 }

@@ -123,6 +123,6 @@ bool sdm_snapshot_name_decode(const char *name, int64_t *offset);
 
 /* The end that the log had when a broker last rolled or closed it: it leaves a .snapshot of that offset then. Segments with a base below may have
 ** been cleaned by it. -1: no broker was here. */
-int sdm_broker_end(sdm_fs *fs, const char *dir, int64_t *end);
+int64_t sdm_broker_end(const sdm_names *names);
 
 #endif

@@ -7,18 +7,26 @@
 
 enum { LIMIT = 64 << 20 };
 
+static sdm_digest *read_digest(const sdm_segment *s) {
+  char *path = sdm_segment_path(s->dir, s->base_offset, SDM_FILE_DIGEST, s->suffix), *bytes = NULL;
+  sdm_digest *d = sdm_calloc(1, sizeof *d);
+  size_t size = 0;
+  bool ok = path && d && sdm_fs_read_all(s->fs, path, LIMIT, &bytes, &size) == 0 &&
+            sdm_digest_decode(d, (const uint8_t *)bytes, size) == 0;
+  sdm_free(bytes);
+  sdm_free(path);
+  if (ok) return d;
+  sdm_digest_free(d);
+  return NULL;
+}
+
 /* Under s->lock. The digest under the segment's name, if it is of the file that the segment is: names change hands in a swap, the .log's first, so a .log
 ** that still bears its name had not been replaced when the digest was read. NULL: there is none to go by. */
 static sdm_digest *load(sdm_segment *s, int64_t *size) {
-  char *path = sdm_segment_path(s->dir, s->base_offset, SDM_FILE_DIGEST, s->suffix), *bytes = NULL;
   char *log = sdm_segment_path(s->dir, s->base_offset, SDM_FILE_LOG, s->suffix);
-  sdm_digest *d = sdm_calloc(1, sizeof *d);
+  sdm_digest *d = read_digest(s);
   sdm_file_info info;
-  size_t n = 0;
-  bool ok = path && log && d && sdm_fs_read_all(s->fs, path, LIMIT, &bytes, &n) == 0 && sdm_digest_decode(d, (const uint8_t *)bytes, n) == 0;
-  ok = ok && s->fs->path_info(s->fs, log, &info) == 0 && info.inode == s->inode;
-  sdm_free(bytes);
-  sdm_free(path);
+  bool ok = log && d && s->fs->path_info(s->fs, log, &info) == 0 && info.inode == s->inode;
   sdm_free(log);
   if (ok) {
     *size = info.size;
@@ -32,7 +40,10 @@ static sdm_digest *load(sdm_segment *s, int64_t *size) {
 static bool is_own(const sdm_segment *s, const sdm_digest *d, const sdm_rewrites *known) {
   sdm_rewrites found;
   if (d->inode == s->inode || sdm_segment_is_remote(s)) return true;
-  if (!known && sdm_rewrites_find(s->fs, s->dir, &found) < 0) return true;
+  sdm_names names = {0};
+  int rc = known ? 0 : sdm_rewrites_find(s->fs, s->dir, &names, &found);
+  sdm_names_clear(&names);
+  if (rc < 0) return true;
   return !sdm_rewrites_cover(known ? known : &found, s->base_offset);
 }
 
@@ -153,9 +164,9 @@ static sdm_digest_state compare(sdm_segment *s, const sdm_digest *d, int64_t siz
 }
 
 sdm_digest_state sdm_segment_digest_state(sdm_segment *s, const sdm_rewrites *known) {
-  int64_t size;
+  int64_t size = s->size;
   sdm_mutex_lock(&s->lock);
-  sdm_digest *d = load(s, &size);
+  sdm_digest *d = known ? read_digest(s) : load(s, &size);
   sdm_mutex_unlock(&s->lock);
   sdm_digest_state state = d ? compare(s, d, size, known) : SDM_DIGEST_NONE;
   sdm_digest_free(d);

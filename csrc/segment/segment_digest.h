@@ -35,7 +35,8 @@ typedef enum sdm_digest_state {
   SDM_DIGEST_OTHER                       /* it is another, as a broker's cleaning leaves */
 } sdm_digest_state;
 
-/* Without `known`, it lists the directory for a short .log, and returns FITS for OWN. */
+/* Without `known`, it lists the directory for a short .log, and returns FITS for OWN.
+** With it, nothing else may have changed the directory since the segment was opened. */
 sdm_digest_state sdm_segment_digest_state(sdm_segment *s, const sdm_rewrites *known);
 int sdm_segment_digest_bind(sdm_segment *s);       /* from now on it is of this file, not of that of which it was made. 1: it is; 0: there is none */
 

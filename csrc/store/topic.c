@@ -366,12 +366,16 @@ int sdm_topic_alter(sdm_topic *t, const sdm_settings *set, const char *const *re
   return rc;
 }
 
-int sdm_topic_describe(sdm_topic *t, size_t i, sdm_described *out) {
-  int rc = sdm_topic_check(t);
-  if (rc < 0) return rc;
+void sdm_topic_checked_describe(sdm_topic *t, size_t i, sdm_described *out) {
   sdm_mutex_lock(&t->store->lock);
   sdm_config_describe(&t->entry.config, &t->store->defaults, i, out);
   sdm_mutex_unlock(&t->store->lock);
+}
+
+int sdm_topic_describe(sdm_topic *t, size_t i, sdm_described *out) {
+  int rc = sdm_topic_check(t);
+  if (rc < 0) return rc;
+  sdm_topic_checked_describe(t, i, out);
   return 0;
 }
 

@@ -69,4 +69,7 @@ int sdm_topic_entry_make(sdm_store *s, const char *name, const sdm_settings *con
 
 int sdm_store_finish_deletions(sdm_store *s, int64_t now); /* of topics that are marked as deleted */
 
+/* As sdm_topic_describe, after sdm_topic_check, which is a system call in a read-only store. */
+void sdm_topic_checked_describe(sdm_topic *t, size_t i, sdm_described *out);
+
 #endif

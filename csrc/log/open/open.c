@@ -63,6 +63,15 @@ static int claim(sdm_log *l, bool current) {
   return rc == 0 ? l->fs->lock(l->env->lock_file, byte_of(l), SDM_LOCK_SHARED, true) : rc;
 }
 
+/* Recovery opens three files of each segment, so it identifies the directory only once. */
+static int recover(sdm_log *l, const sdm_log_config *cfg, int64_t now) {
+  sdm_fs_hold_directory(l->fs);
+  int rc = sdm_parts_recover(l);
+  if (rc == 0) rc = sdm_recover(l, cfg, now);
+  sdm_fs_close_directory(l->fs);
+  return rc;
+}
+
 /* Under the lock of the control file only one process at a time looks whether the page is of
 ** this incarnation, and makes it so. Who deletes the topic takes this lock before it renames the
 ** folder: a recovery never works on another's files. */
@@ -73,8 +82,7 @@ static int take_over(sdm_log *l, const sdm_log_config *cfg, int64_t now) {
                  atomic_load(&l->control->incarnation) == env->incarnation &&
                  l->control->file_inode == l->control_inode && sdm_control_complete(l->control);
   if (rc == 0) rc = claim(l, current);
-  if (rc == 0 && !current) rc = sdm_parts_recover(l);
-  if (rc == 0 && !current) rc = sdm_recover(l, cfg, now);
+  if (rc == 0 && !current) rc = recover(l, cfg, now);
   l->incarnation = env->incarnation;
   l->opened = rc == 0;
   l->fs->lock(l->control_file, 0, SDM_LOCK_NONE, false);
@@ -83,6 +91,7 @@ static int take_over(sdm_log *l, const sdm_log_config *cfg, int64_t now) {
 
 static int open_writable(sdm_log *l, const sdm_log_config *cfg, int64_t now) {
   l->owner = sdm_lock_owner_ref(l->env->owner);
+  l->generation = UINT64_MAX;
   /* A store may have more partitions than the process has descriptors. */
   int rc = sdm_fs_pin(l->fs, l->dir, SDM_PIN_VERIFY, &l->pinned);
   if (rc == 0) l->fs = l->pinned;
@@ -93,7 +102,7 @@ static int open_writable(sdm_log *l, const sdm_log_config *cfg, int64_t now) {
   if (rc < 0) return rc;
   l->fs->close(l->control_file); /* the mapping stays */
   l->control_file = NULL;
-  l->generation = UINT64_MAX;
+  if (l->count > 0) return 0; /* Recovery has listed the segments. */
   /* Retention must see the remote segments that the log start passes. */
   return !cfg->remote_enable && sdm_log_list_active(l) == 1 ? 0 : sdm_log_sync(l);
 }

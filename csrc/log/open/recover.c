@@ -438,8 +438,8 @@ static int64_t end_with_stage(const recovery *r) {
 static int recover_segments(recovery *r) {
   int64_t start = r->log_start > r->state.log_start ? r->log_start : r->state.log_start;
   int64_t known_to = r->same_boot || r->state.clean ? INT64_MAX : r->recovery_point;
-  int rc = sdm_rewrites_find(r->log->fs, r->log->dir, &r->rewrites);
-  if (rc == 0) rc = sdm_recover_files(r->log->fs, r->log->dir, start > r->uploaded_end ? start : r->uploaded_end, known_to, &r->bases, &r->count);
+  int rc = sdm_recover_files(r->log->fs, r->log->dir, start > r->uploaded_end ? start : r->uploaded_end,
+                             known_to, &r->rewrites, &r->bases, &r->count);
   if (rc < 0) return rc;
   int64_t broker_end = r->rewrites.broker_end;
   r->broker = r->state.clean && broker_end > r->state.end;
@@ -562,10 +562,10 @@ static int save_state(recovery *r) {
 
 static int go_on(recovery *r) {
   sdm_log *l = r->log;
+  if (r->state.clean && !r->cfg->remote_enable) sdm_log_list_active(l); /* Else all are listed. */
   int rc = sdm_log_lock(l);
   if (rc < 0) return rc;
-  l->generation = UINT64_MAX;
-  rc = sdm_log_sync_locked(l);
+  rc = sdm_log_sync_active_locked(l);
   if (rc == 0) rc = make_durable(r);
   if (rc == 0) rc = save_state(r);
   if (rc == 0) rc = seal_before(r);
