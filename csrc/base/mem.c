@@ -3,6 +3,7 @@
 
 #include <stdarg.h>
 #include <stdint.h>
+#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -67,9 +68,12 @@ char *sdm_format(const char *format, ...) {
   va_list args, again;
   va_start(args, format);
   va_copy(again, args);
-  int n = vsnprintf(NULL, 0, format, args);
+  char buffer[256];
+  int n = vsnprintf(buffer, sizeof buffer, format, args);
   char *text = n < 0 ? NULL : sdm_malloc((size_t)n + 1);
-  if (text) vsnprintf(text, (size_t)n + 1, format, again);
+  bool fits = (size_t)n < sizeof buffer;
+  if (text && fits) memcpy(text, buffer, (size_t)n + 1);
+  if (text && !fits) vsnprintf(text, (size_t)n + 1, format, again);
   va_end(again);
   va_end(args);
   return text;

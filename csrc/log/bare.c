@@ -24,12 +24,23 @@ static void set_start(sdm_log *l, int64_t kept) {
   sdm_mutex_unlock(&l->lock);
 }
 
-/* A broker's segments are told by its snapshots; it may have cleaned them. */
-static int read_state(sdm_log *l, sdm_names *names) {
-  sdm_state_file state;
+/* Every writer, a broker too, removes the marker before it changes a partition. */
+static uint64_t shutdown_stamp(const sdm_log *l) {
+  return l->env ? sdm_file_stamp(l->env->fs, l->env->root, SDM_CLEAN_SHUTDOWN_NAME) : 0;
+}
+
+/* Lists the directory again, unless the store has been shut down ever since `stamp` was taken. */
+static int update_names(sdm_log *l, uint64_t stamp, sdm_names *names) {
+  if (stamp != 0 && stamp == shutdown_stamp(l)) return 0;
   sdm_names_clear(names);
+  return l->fs->list(l->fs, l->dir, names);
+}
+
+/* A broker's segments are told by its snapshots; it may have cleaned them. */
+static int read_state(sdm_log *l, uint64_t stamp, sdm_names *names) {
+  sdm_state_file state;
   int rc = sdm_log_state_read(l->fs, l->dir, &state);
-  if (rc == 0) rc = l->fs->list(l->fs, l->dir, names);
+  if (rc == 0) rc = update_names(l, stamp, names);
   if (rc < 0) return rc;
   int64_t broker_end = sdm_broker_end(names);
   sdm_mutex_lock(&l->lock);
@@ -39,10 +50,11 @@ static int read_state(sdm_log *l, sdm_names *names) {
   return 0;
 }
 
-static int refresh(sdm_log *l, sdm_names *names) {
+static int refresh(sdm_log *l, uint64_t stamp, sdm_names *names) {
   int64_t start = -1;
-  int rc = sdm_log_reload_bare(l);
-  if (rc == 0) rc = read_state(l, names);
+  sdm_names_clear(names);
+  int rc = sdm_log_reload_bare(l, names);
+  if (rc == 0) rc = read_state(l, stamp, names);
   if (rc < 0) return rc;
   sdm_mutex_lock(&l->lock);
   sdm_segment *last = sdm_segment_ref(l->active);
@@ -59,15 +71,14 @@ static int refresh(sdm_log *l, sdm_names *names) {
 /* A broker that is cleaning or deleting changes the files between a look at the folder and one at them. */
 static int attach_or_refresh(sdm_log *l, int tries, sdm_names *names) {
   sdm_log_warm(l);
-  /* Every writer, a broker too, removes the marker before it changes a partition. */
-  uint64_t stamp = l->env ? sdm_file_stamp(l->env->fs, l->env->root, SDM_CLEAN_SHUTDOWN_NAME) : 0;
+  uint64_t stamp = shutdown_stamp(l);
   if (stamp != 0 && stamp == atomic_load(&l->bare_stamp)) return 0;
   int rc = sdm_attach_current_page(l, tries);
   if (rc != 0) return rc < 0 ? rc : 0;
   rc = SDM_BUSY;
   for (int i = 0; rc == SDM_BUSY && i < SDM_AWAIT_MAX; i++) {
     if (i > 0) sdm_log_pause(i - 1);
-    rc = refresh(l, names);
+    rc = refresh(l, stamp, names);
   }
   if (rc == 0 && (rc = sdm_attach_leftover_page(l)) == 1) return 0;
   if (rc == 0) atomic_store(&l->bare_stamp, stamp);

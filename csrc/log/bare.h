@@ -18,6 +18,7 @@ int sdm_bare_check_end(sdm_log *l, sdm_end *found);
 /* SDM_CORRUPT: the indexes of a closed segment tell of more than its .log has, which ends at position `size` and offset
 ** `next_offset`. */
 int sdm_bare_check_cut(sdm_log *l, sdm_segment *s, int64_t size, int64_t next_offset);
-int sdm_log_reload_bare(sdm_log *l);     /* segment_list.c: reads the list of segments. SDM_BUSY: files went meanwhile */
+/* segment_list.c: lists the segments. The caller clears `names`. SDM_BUSY: one has disappeared. */
+int sdm_log_reload_bare(sdm_log *l, sdm_names *names);
 
 #endif

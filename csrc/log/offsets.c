@@ -72,7 +72,11 @@ static int index_of(const char *name) {
 
 /* A thread takes the cache while it uses it, so there is no lock. Another thread starts its own meanwhile. */
 static int find_cached(sdm_env *env, const char *name, const char *topic, int32_t partition, int64_t *out) {
-  uint64_t stamp = sdm_file_stamp(env->fs, env->root, name);
+  uint64_t stamp;
+  if (sdm_file_find_stamp(env->fs, env->root, name, &stamp) == SDM_NOT_FOUND) {
+    *out = -1;
+    return 0;
+  }
   if (stamp == 0) return sdm_offsets_read(env->fs, env->root, name, topic, partition, out);
   sdm_offsets_memory *m = atomic_exchange(&env->offsets_cache, NULL);
   if (!m && !(m = sdm_calloc(1, sizeof *m))) return sdm_no_memory();

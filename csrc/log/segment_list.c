@@ -85,17 +85,15 @@ static int add_segments(sdm_log *l, const choice *c, const sdm_names *names, lis
   return rc;
 }
 
-static int read_list(sdm_log *l, int64_t active_base, bool amid_swap, list *out) {
-  sdm_names names = {0};
+static int read_list(sdm_log *l, int64_t active_base, bool amid_swap, sdm_names *names, list *out) {
   choice c = {.active_base = active_base};
-  int rc = l->fs->list(l->fs, l->dir, &names);
+  int rc = l->fs->list(l->fs, l->dir, names);
   bool bare = rc == 0 && active_base == INT64_MAX;     /* the page may have come since */
-  if (rc == 0 && (!l->writable || amid_swap)) rc = sdm_swap_pending(l->fs, l->dir, &names, &c.from, &c.to);
+  if (rc == 0 && (!l->writable || amid_swap)) rc = sdm_swap_pending(l->fs, l->dir, names, &c.from, &c.to);
   if (rc == 0 && !bare && !amid_swap && c.from < c.to) rc = sdm_fail(SDM_NOT_FOUND, "%s: segments are being replaced", l->dir);
-  if (rc == 0) rc = add_segments(l, &c, &names, out);
-  if (rc == 0) rc = sdm_log_add_remote_segments(l, &names, &out->items, &out->count, &out->capacity);
+  if (rc == 0) rc = add_segments(l, &c, names, out);
+  if (rc == 0) rc = sdm_log_add_remote_segments(l, names, &out->items, &out->count, &out->capacity);
   if (rc == SDM_NOT_FOUND && bare) rc = SDM_BUSY;          /* a file that was listed is gone */
-  sdm_names_clear(&names);
   if (rc < 0) return rc;
   if (bare) return out->count > 0 ? 0 : sdm_fail(SDM_NOT_FOUND, "%s has no segments (no .log files): it is not a partition directory", l->dir);
   if (out->count > 0 && out->items[out->count - 1]->base_offset == active_base) return 0;
@@ -119,13 +117,20 @@ static void install(sdm_log *l, list *fresh, int64_t listed_from) {
   sdm_segments_unref(old.items, old.count);
 }
 
-int sdm_log_reload(sdm_log *l, int64_t active_base) {
+static int reload(sdm_log *l, int64_t active_base, sdm_names *names) {
   list fresh = {0};
   sdm_mutex_lock(&l->lock);
-  int rc = read_list(l, active_base, false, &fresh);
+  int rc = read_list(l, active_base, false, names, &fresh);
   if (rc == 0) install(l, &fresh, 0);
   else sdm_segments_unref(fresh.items, fresh.count);
   sdm_mutex_unlock(&l->lock);
+  return rc;
+}
+
+int sdm_log_reload(sdm_log *l, int64_t active_base) {
+  sdm_names names = {0};
+  int rc = reload(l, active_base, &names);
+  sdm_names_clear(&names);
   return rc;
 }
 
@@ -149,12 +154,13 @@ static bool same_names(const sdm_names *a, const sdm_names *b) {
 
 /* A directory that does not change is in a state that a crash could have left, and is read as one. */
 static bool read_steady_list(sdm_log *l, list *out) {
-  sdm_names before = {0}, after = {0};
+  sdm_names before = {0}, used = {0}, after = {0};
   sdm_end end;
   sdm_control_read(l->control, &end);
-  bool done = l->fs->list(l->fs, l->dir, &before) == 0 && read_list(l, end.active_base, true, out) == 0 &&
+  bool done = l->fs->list(l->fs, l->dir, &before) == 0 && read_list(l, end.active_base, true, &used, out) == 0 &&
               l->fs->list(l->fs, l->dir, &after) == 0 && same_names(&before, &after);
   sdm_names_clear(&before);
+  sdm_names_clear(&used);
   sdm_names_clear(&after);
   return done;
 }
@@ -309,7 +315,7 @@ int sdm_log_sync_unless_swapping(sdm_log *l) {
   return done;
 }
 
-int sdm_log_reload_bare(sdm_log *l) { return sdm_log_reload(l, INT64_MAX); }
+int sdm_log_reload_bare(sdm_log *l, sdm_names *names) { return reload(l, INT64_MAX, names); }
 
 int sdm_log_refs_between(sdm_log *l, int64_t from, int64_t below, sdm_segment ***out, size_t *count) {
   sdm_mutex_lock(&l->lock);

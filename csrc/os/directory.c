@@ -107,7 +107,8 @@ int sdm_locate(sdm_fs *fs, const char *path, sdm_location *out) {
 }
 
 int sdm_locate_unverified(sdm_fs *fs, const char *path, sdm_location *out) {
-  return locate(nearest_held(fs->directory), path, out);
+  sdm_directory *d = fs->directory;
+  return locate(d && atomic_load(&d->held) ? d : nearest_held(d), path, out);
 }
 
 /* ---- lifetime ---- */

@@ -21,7 +21,7 @@ const char *sdm_directory_root(const sdm_fs *fs);
 /* Fails with ENOENT if a pinned directory that is not held open was moved or replaced. */
 int sdm_locate(sdm_fs *fs, const char *path, sdm_location *out);
 
-/* Skips SDM_PIN_VERIFY directories, for callers that ask what is at a path now. */
+/* Skips SDM_PIN_VERIFY directories unless held, for callers that ask what is at a path now. */
 int sdm_locate_unverified(sdm_fs *fs, const char *path, sdm_location *out);
 void sdm_location_release(const sdm_location *at); /* preserves errno */
 

@@ -8,15 +8,21 @@
 
 #include "base/mem.h"
 
+static char *join(const char *dir, const char *name) {
+  char *path = sdm_malloc(strlen(dir) + strlen(name) + sizeof "/");
+  if (path) stpcpy(stpcpy(stpcpy(path, dir), "/"), name);
+  return path;
+}
+
 int sdm_fs_open_in(sdm_fs *fs, const char *dir, const char *name, int flags, sdm_file **out) {
-  char *path = sdm_format("%s/%s", dir, name);
+  char *path = join(dir, name);
   int rc = path ? fs->open(fs, path, flags, out) : sdm_no_memory();
   sdm_free(path);
   return rc;
 }
 
 int sdm_fs_info_in(sdm_fs *fs, const char *dir, const char *name, sdm_file_info *out) {
-  char *path = sdm_format("%s/%s", dir, name);
+  char *path = join(dir, name);
   int rc = path ? fs->path_info(fs, path, out) : sdm_no_memory();
   sdm_free(path);
   return rc;
@@ -85,7 +91,7 @@ static int write_synced(sdm_fs *fs, const char *path, const void *bytes, size_t 
 }
 
 int sdm_fs_create_synced(sdm_fs *fs, const char *dir, const char *name, const void *bytes, size_t size) {
-  char *path = sdm_format("%s/%s", dir, name);
+  char *path = join(dir, name);
   char *fresh = sdm_format("%s/%s.tmp", dir, name);
   int rc = path && fresh ? write_synced(fs, fresh, bytes, size) : sdm_no_memory();
   if (rc == 0) rc = fs->rename(fs, fresh, path);

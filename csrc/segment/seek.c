@@ -14,7 +14,7 @@ static bool look_up(sdm_segment *s, int64_t offset, int64_t limit, sdm_index_ent
 int sdm_seek_near(sdm_segment *s, sdm_scanner *scan, int64_t offset, int64_t limit) {
   sdm_index_entry e;
   sdm_batch b;
-  if (look_up(s, offset, limit, &e)) {
+  if (limit > 0 && look_up(s, offset, limit, &e)) {
     int rc = sdm_segment_scan(s, scan, e.position, limit);
     if (rc < 0) return rc;
     if (sdm_scan_header(scan, &b) == 1 && sdm_batch_last_offset(&b) == e.offset) {

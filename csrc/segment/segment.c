@@ -32,6 +32,7 @@ int sdm_segment_name_decode(const char *name, int64_t *base_offset, sdm_file_kin
   }
   if (name[20] != '.' || base > (uint64_t)(INT64_MAX - INT32_MAX)) return -1;     /* the offsets of a segment must fit */
   for (int k = 0; k < SDM_FILE_KINDS; k++) {
+    if (name[21] != EXTENSIONS[k][0]) continue;
     size_t n = strlen(EXTENSIONS[k]);
     const char *rest = name + 21 + n;
     if (strncmp(name + 21, EXTENSIONS[k], n) != 0 || (*rest != 0 && *rest != '.')) continue;

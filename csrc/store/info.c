@@ -100,7 +100,7 @@ static int sum_sizes(sdm_log *l, void *context) {
     if (rc == 0) out->size += size;
     sdm_segment_rest(segments[i]);
   }
-  if (rc == 0 && (rc = sdm_log_read_end(l, &end, NULL)) == 0) out->size += sdm_stage_size(&end);
+  if (rc == 0 && l->control && (rc = sdm_log_read_end(l, &end, NULL)) == 0) out->size += sdm_stage_size(&end);
   sdm_segments_unref(segments, count);
   return rc;
 }

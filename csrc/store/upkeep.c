@@ -252,6 +252,15 @@ int sdm_maintain_store(sdm_store *s, int64_t now, sdm_maintain_report *out, int 
 
 /* ---- checkpoints ---- */
 
+/* This spares a process that knows only the active segment from listing the others. */
+static bool begins_unlisted_segment(sdm_log *l, int64_t offset) {
+  if (l->listed_from == 0) return false;
+  sdm_segment *s = NULL;
+  bool exists = sdm_segment_open(l->fs, l->dir, offset, false, &s) == 0;
+  sdm_segment_unref(s);
+  return exists;
+}
+
 static int write_checkpoints(sdm_store *s) {
   sdm_checkpoint recovery = {0}, starts = {0};
   sdm_log **logs;
@@ -265,7 +274,7 @@ static int write_checkpoints(sdm_store *s) {
     if (sdm_log_check(l) < 0) continue;
     int64_t start = sdm_log_start(l);
     rc = sdm_checkpoint_set(&recovery, l->topic, l->partition, atomic_load(&l->control->durable_end));
-    if (rc == 0) rc = sdm_log_find(l, start, &first, &next);
+    if (rc == 0 && !begins_unlisted_segment(l, start)) rc = sdm_log_find(l, start, &first, &next);
     /* as Kafka does, only starts in the middle of the first segment; an entry that is there stays, since another process may have just made it */
     if (rc == 0 && first && first->base_offset < start) rc = sdm_checkpoint_set(&starts, l->topic, l->partition, start);
     sdm_segment_unref(first);

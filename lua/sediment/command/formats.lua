@@ -1,9 +1,11 @@
 -- --key-format and --value-format.
 local check = require "sediment.base.check"
 local errors = require "sediment.base.errors"
-local format = require "sediment.format"
 local registry_option = require "sediment.command.registry"
-local shown_key = require "sediment.table.values.shown_key"
+local lazy = require "sediment.base.lazy"
+
+local format = lazy.require "sediment.format"
+local shown_key = lazy.require "sediment.table.values.shown_key"
 
 local formats = {}
 

@@ -1,8 +1,10 @@
 -- The option --registry, and the registry's settings in the file of --command-config.
-local client = require "sediment.command.client"
 local check = require "sediment.base.check"
 local errors = require "sediment.base.errors"
-local registry = require "sediment.registry"
+local lazy = require "sediment.base.lazy"
+
+local client = lazy.require "sediment.command.client"
+local registry = lazy.require "sediment.registry"
 
 local option = {}
 

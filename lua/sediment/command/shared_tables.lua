@@ -1,14 +1,16 @@
 -- Applies what a command has appended to the shared tables that exist. A program that only calls
 -- `get` would otherwise keep serving the old values.
-local Scheduler = require "sediment.scheduler"
 local address = require "sediment.base.address"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
 local output = require "sediment.command.output"
-local steps = require "sediment.table.shared.update_steps"
 local text = require "sediment.command.text"
 local transient = require "sediment.base.transient"
+local lazy = require "sediment.base.lazy"
+
+local Scheduler = lazy.require "sediment.scheduler"
+local steps = lazy.require "sediment.table.shared.update_steps"
 
 local shared_tables = {}
 

@@ -4,9 +4,11 @@
 local sediment = require "sediment"
 local address = require "sediment.base.address"
 local core = require "sediment.core"
-local client = require "sediment.command.client"
 local registry_option = require "sediment.command.registry"
 local shared_tables = require "sediment.command.shared_tables"
+local lazy = require "sediment.base.lazy"
+
+local client = lazy.require "sediment.command.client"
 
 local stores = {}
 

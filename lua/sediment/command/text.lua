@@ -168,7 +168,7 @@ end
 
 --- Prints rows of texts in columns; those of the columns in `right` begin with blanks.
 function text.print_rows(rows, right)
-  local widths = {}
+  local widths, lines = {}, {}
   for _, row in ipairs(rows) do
     for i, cell in ipairs(row) do
       row[i] = text.escaped(cell)
@@ -181,8 +181,9 @@ function text.print_rows(rows, right)
       local pad = (" "):rep(widths[i] - #cell)
       cells[i] = right[i] and pad .. cell or cell .. pad
     end
-    print((table.concat(cells, "  "):gsub("%s+$", "")))
+    lines[#lines + 1] = table.concat(cells, "  "):match "^.*%S" or ""
   end
+  if lines[1] then print(table.concat(lines, "\n")) end
 end
 
 return text

@@ -1,11 +1,13 @@
 -- sediment topics: what topics there are, and one of them in detail.
 local arguments = require "sediment.command.arguments"
 local change = require "sediment.command.topic_change"
-local impact = require "sediment.command.impact"
 local json = require "sediment.command.json"
 local stores = require "sediment.command.stores"
 local text = require "sediment.command.text"
 local tiering = require "sediment.admin.tiering"
+local lazy = require "sediment.base.lazy"
+
+local impact = lazy.require "sediment.command.impact"
 
 local topics = { summary = "List, describe, create, alter or delete topics." }
 

@@ -6,7 +6,7 @@ local core = require "sediment.core"
 local described = lazy.require "sediment.format.described"
 local errors = require "sediment.base.errors"
 local lua_value = lazy.require "sediment.format.lua_value"
-local writable = require "sediment.format.writable"
+local writable = lazy.require "sediment.format.writable"
 
 local format = {}
 

@@ -2,13 +2,15 @@
 local Spellings = require "sediment.format.spellings"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
-local erase_windows = require "sediment.admin.erase_windows"
 local errors = require "sediment.base.errors"
-local files = require "sediment.admin.files"
 local normalize = require("sediment.format.field_order").normalize
 local formats = require "sediment.command.formats"
 local keys = require "sediment.admin.keys"
-local registry = require "sediment.registry"
+local lazy = require "sediment.base.lazy"
+
+local erase_windows = lazy.require "sediment.admin.erase_windows"
+local files = lazy.require "sediment.admin.files"
+local registry = lazy.require "sediment.registry"
 
 local naming = {}
 
