@@ -138,7 +138,7 @@ static void push_module_name(lua_State *L, const source *s) {
   lua_pushlstring(L, name, (size_t)(end - name));
 }
 
-/* core.open_sources(directory, suffix) -> sources, { [module] = index } | nil if one is unreadable */
+/* core.open_sources(directory, suffix) -> sources, { [module] = index } | nil on failure */
 static int open_sources(lua_State *L) {
   const char *directory = luaL_checkstring(L, 1), *suffix = luaL_checkstring(L, 2);
   sdml_held *held = sdml_hold(L, release);

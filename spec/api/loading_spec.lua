@@ -82,6 +82,50 @@ describe("loading", function()
     assert.matches("@" .. directory .. "lua/sediment/table/kv/init.lua\n", output, 1, true)
   end)
 
+  describe("bytecode", function()
+    local module = disk.read(package.searchpath("sediment.core", package.cpath))
+    local id_at = module:match "%z()%x+\n%d+ %d+ %d+ "
+    local LOAD_KV = [[
+      local core, directory = require "sediment.core", TREE .. "/sediment/"
+      local sources, modules = core.open_sources(directory, ".lua")
+      print((select(2, core.load_source(sources, modules["sediment.table.kv"], directory, ".lua"))))
+    ]]
+    if not id_at then return pending "the module is for Lua 5.5, or from a cross build" end
+
+    it("is used as long as the file has the same text", function()
+      assert.equal("true\n", run(LOAD_KV))
+      edit("table/kv/init.lua", "it is always shared", "%0")
+      assert.equal("true\n", run(LOAD_KV))
+      edit("table/kv/init.lua", "it is always shared", "IT IS ALWAYS SHARED")
+      assert.equal("false\n", run(LOAD_KV))
+    end)
+
+    it("is ignored by another interpreter", function()
+      local digit = module:sub(id_at, id_at) == "0" and "1" or "0"
+      disk.write(directory .. "lua/sediment/core.so",
+        module:sub(1, id_at - 1) .. digit .. module:sub(id_at + 1))
+      assert.equal("false\nok\n", run('package.cpath = TREE .. "/?.so;" .. package.cpath '
+        .. LOAD_KV .. REQUIRE .. USE_EVERYTHING))
+    end)
+
+    -- LuaJIT dumps the keys of a constant table in any order.
+    it("equals the compiled file, with its name and lines, under a path of any length", function()
+      assert.equal("", run [[
+        local core = require "sediment.core"
+        for _, directory in ipairs { TREE .. "/sediment/", TREE .. ("/"):rep(300) .. "sediment/" } do
+          local sources, modules = core.open_sources(directory, ".lua")
+          for name, index in pairs(modules) do
+            local chunk = core.load_source(sources, index, directory, ".lua")
+            local path = debug.getinfo(chunk, "S").source:sub(2)
+            local embedded, compiled = string.dump(chunk), string.dump(assert(loadfile(path)))
+            assert(path:find(directory, 1, true) == 1, path)
+            assert(embedded == compiled or jit and #embedded == #compiled, name)
+          end
+        end
+      ]])
+    end)
+  end)
+
   it("keeps the version that it found, until the program reloads all modules", function()
     assert.matches("always shared.*always SHARED", run(REQUIRE .. [[
       assert(os.execute("sed -i 's/always shared/always SHARED/' " .. TREE

@@ -5,7 +5,9 @@ local numbers = {}
 ---@param n number
 ---@return string
 function numbers.grouped(n)
-  local digits = ("%.0f"):format(n):reverse():gsub("%d%d%d", "%0,"):reverse()
+  local digits = ("%.0f"):format(n)
+  if #digits <= 3 then return digits end
+  digits = digits:reverse():gsub("%d%d%d", "%0,"):reverse()
   return (digits:gsub("^(%-?),", "%1"))
 end
 
