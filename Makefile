@@ -179,7 +179,8 @@ $(B)/$(1)/obj/%.o: csrc/%.c Makefile
 	$$(COMPILE) -c -o $$@ $$<
 
 $(B)/$(1)/interpreter-id.so: LUA_FLAGS = $$(CFLAGS_$(1))
-$(B)/$(1)/interpreter-id.so: tools/interpreter-id.c csrc/lua/bytecode.c csrc/os/build_id.c Makefile
+$(B)/$(1)/interpreter-id.so: tools/interpreter-id.c csrc/lua/loading/bytecode.c \
+  csrc/os/build_id.c Makefile
 	@mkdir -p $$(@D)
 	$$(COMPILE) $$(LDFLAGS) -shared -o $$@ $$(filter %.c,$$^)
 

@@ -1,5 +1,5 @@
 /* A Lua module for pack-bytecode.lua. In a cross build, the interpreter cannot load it. */
-#include "lua/bytecode.h"
+#include "lua/loading/bytecode.h"
 
 __attribute__((visibility("default"))) int interpreter_id(lua_State *L) {
   char id[SDML_INTERPRETER_ID];

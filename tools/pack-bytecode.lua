@@ -1,5 +1,6 @@
 -- Compiles the output of pack-lua.sh, for csrc/lua/sources.c. Prints a line with the interpreter's
--- build id, a line with the size of each file's body (csrc/lua/bytecode.h), and then the bodies.
+-- build id, a line with the size of each file's body (csrc/lua/loading/bytecode.h), and then
+-- the bodies.
 --     lua tools/pack-bytecode.lua interpreter-id.so < lua.pack
 local id = assert(assert(package.loadlib(arg[1], "interpreter_id"))(), "no build id")
 

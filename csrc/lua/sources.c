@@ -11,7 +11,7 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "lua/bytecode.h"
+#include "lua/loading/bytecode.h"
 #include "lua/local.h"
 #include "os/user_file.h"
 

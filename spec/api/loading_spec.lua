@@ -112,7 +112,8 @@ describe("loading", function()
     it("equals the compiled file, with its name and lines, under a path of any length", function()
       assert.equal("", run [[
         local core = require "sediment.core"
-        for _, directory in ipairs { TREE .. "/sediment/", TREE .. ("/"):rep(300) .. "sediment/" } do
+        for _, slashes in ipairs { 1, 300 } do
+          local directory = TREE .. ("/"):rep(slashes) .. "sediment/"
           local sources, modules = core.open_sources(directory, ".lua")
           for name, index in pairs(modules) do
             local chunk = core.load_source(sources, index, directory, ".lua")

@@ -209,7 +209,7 @@ static int sim_open(sdm_fs *fs, const char *path, int flags, sdm_file **out) {
   if (!e) enter(d, parent, name, n, NULL);
   if (flags & SDM_OPEN_FRESH) set_size(d, n, 0);
   n->refs++;
-  *f = (sim_file){{fs, copy}, n, flags & SDM_OPEN_WRITE};
+  *f = (sim_file){{.fs = fs, .path = copy}, n, flags & SDM_OPEN_WRITE};
   *out = &f->file;
   return 0;
 }

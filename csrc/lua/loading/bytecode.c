@@ -1,4 +1,4 @@
-#include "lua/bytecode.h"
+#include "lua/loading/bytecode.h"
 
 #include <lauxlib.h>
 #include <limits.h>

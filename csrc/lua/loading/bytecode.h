@@ -2,8 +2,8 @@
 **
 ** A dump begins with a header and its chunk name, but the build cannot know where the files will
 ** be. So it keeps only the rest, the body, and the running interpreter writes the beginning. */
-#ifndef SDM_LUA_BYTECODE_H
-#define SDM_LUA_BYTECODE_H
+#ifndef SDM_LUA_LOADING_BYTECODE_H
+#define SDM_LUA_LOADING_BYTECODE_H
 
 #include <lua.h>
 #include <stdbool.h>
