@@ -45,6 +45,7 @@ static int search_file(struct dl_phdr_info *file, size_t size, void *context) {
   for (const program_header *p = file->dlpi_phdr; p < file->dlpi_phdr + file->dlpi_phnum; p++) {
     uintptr_t start = file->dlpi_addr + p->p_vaddr;
     if (p->p_type != PT_NOTE || !contains(file, start)) continue;
+    /* NOLINTNEXTLINE(performance-no-int-to-ptr): the loader reports addresses as integers. */
     search_notes(s, (const char *)start, p->p_memsz, p->p_align == 8 ? 8 : 4);
   }
   return 1;
