@@ -1,5 +1,7 @@
 -- State tables in a mapped file that all processes share (csrc/table).
-local Cursor = require "sediment.table.shared.changes.cursor"
+local lazy = require "sediment.base.lazy"
+
+local Cursor = lazy.require "sediment.table.shared.changes.cursor"
 local backend = require "sediment.table.backend"
 local cache = require "sediment.table.shared.cache"
 local check = require "sediment.base.check"
@@ -12,15 +14,15 @@ local failures = require "sediment.table.update.failures"
 local fields = require "sediment.table.fields"
 local freshness = require "sediment.table.kv.freshness"
 local idle_poller = require "sediment.table.update.idle_poller"
-local iterator = require "sediment.table.shared.iterator"
+local iterator = lazy.require "sediment.table.shared.iterator"
 local kv_topic = require "sediment.table.kv.current_topic"
-local on_change = require "sediment.table.shared.changes.on_change"
-local overflow = require "sediment.table.shared.overlay.overflow"
+local on_change = lazy.require "sediment.table.shared.changes.on_change"
+local overflow = lazy.require "sediment.table.shared.overlay.overflow"
 local retention = require "sediment.table.rules.retention"
 local background = require "sediment.table.update.background"
 local short_paths = require "sediment.table.shared.short_paths"
 local steps = require "sediment.table.shared.update_steps"
-local update_overlay = require "sediment.table.shared.overlay.follower"
+local update_overlay = lazy.require "sediment.table.shared.overlay.follower"
 local watcher = require "sediment.table.watcher"
 
 local Table, check_open = class.new()

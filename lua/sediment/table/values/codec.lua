@@ -1,7 +1,9 @@
 -- Converts between a record's bytes and the value that a table returns.
+local lazy = require "sediment.base.lazy"
+
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
-local json = require "sediment.table.values.json"
+local json = lazy.require "sediment.table.values.json"
 local optional_module = require "sediment.base.optional_module"
 local shown_key = require "sediment.table.values.shown_key"
 
