@@ -231,6 +231,24 @@ int sdm_table_is_newest(sdm_table_file *f, const sdm_table_entry *e) {
   return sdm_table_file_corrupt(f);
 }
 
+/* It reads no entry if only one slot of the run has the key's tag. */
+int sdm_table_slot_of(sdm_table_file *f, const void *key, size_t size, uint32_t *out) {
+  uint64_t hash = hash_key(f, key, size), index = home_slot(f, hash), matches = 0;
+  for (uint64_t n = 0; n < f->header.slot_count; n++, index = following_slot(f, index)) {
+    uint64_t slot = atomic_load_explicit(&f->slots[index], memory_order_relaxed);
+    if (slot_parity(index, slot) != 0) return sdm_table_file_corrupt(f);
+    if (slot_position(slot) == SDM_TABLE_NONE) break;
+    if ((uint8_t)(slot >> TAG_SHIFT) != (uint8_t)hash) continue;
+    *out = (uint32_t)index;
+    matches++;
+  }
+  if (matches == 1) return 0;
+  sdm_table_entry e;
+  if (probe(f, hash, key, size, &index, &e) != 1) return sdm_table_file_corrupt(f);
+  *out = (uint32_t)index;
+  return 0;
+}
+
 int sdm_table_oldest_position(sdm_table_file *f, uint64_t *out) {
   uint64_t oldest = f->state.heap_used;
   for (uint64_t index = 0; index < f->header.slot_count; index++) {

@@ -100,6 +100,9 @@ int sdm_table_entry_at(sdm_table_file *f, uint64_t position, sdm_table_entry *ou
 /* Returns 1 if the entry is the newest of its key, 0 if not, or SDM_CORRUPT. */
 int sdm_table_is_newest(sdm_table_file *f, const sdm_table_entry *e);
 
+/* Finds the slot of a key that is known to have one. Returns 0 or SDM_CORRUPT. */
+int sdm_table_slot_of(sdm_table_file *f, const void *key, size_t size, uint32_t *out);
+
 /* Finds the position before which every entry is superseded. It reads every slot. */
 int sdm_table_oldest_position(sdm_table_file *f, uint64_t *out);
 

@@ -1,6 +1,7 @@
 #include "table/rewrite.h"
 
 #include "base/assert.h"
+#include "table/cursor.h"
 #include "table/span.h"
 #include "table/tree.h"
 
@@ -82,16 +83,16 @@ static int copy_entry(sdm_table_file *from, sdm_table_file *to, const sdm_table_
   if (rc != 0) return rc;
   SDM_ASSERT(to->state.copied == e->position); /* No entry is skipped or copied twice. */
   to->state.copied = e->position + e->size;
-  return is_needed ? sdm_table_commit(to) : 0;
+  return is_needed ? sdm_table_defer_commit(to) : 0;
 }
 
-static int copy_group(sdm_table_file *from, sdm_table_file *to, uint64_t *work) {
+static int copy_group(sdm_table_file *from, sdm_table_file *to, uint64_t end, uint64_t *work) {
   sdm_table_entry group[SDM_TABLE_GROUP];
   const void *old_slots[SDM_TABLE_GROUP], *new_slots[SDM_TABLE_GROUP];
   uint64_t position = to->state.copied;
   uint64_t step = sdm_table_step_size(to);
   int count = 0, rc = 0;
-  while (count < SDM_TABLE_GROUP && position < from->state.heap_used && *work < step) {
+  while (count < SDM_TABLE_GROUP && position < end && *work < step) {
     sdm_table_entry *e = &group[count];
     if ((rc = sdm_table_entry_at(from, position, e)) != 0) return rc;
     old_slots[count] = sdm_table_home(from, e->key, (size_t)e->key_size);
@@ -103,6 +104,50 @@ static int copy_group(sdm_table_file *from, sdm_table_file *to, uint64_t *work) 
   sdm_table_prefetch_all(new_slots, count);
   for (int i = 0; rc == 0 && i < count; i++) rc = copy_entry(from, to, &group[i]);
   return rc;
+}
+
+static int copy_entries(sdm_table_file *from, sdm_table_file *to, uint64_t end, uint64_t *work) {
+  int rc = 0;
+  while (rc == 0 && to->state.copied < end && *work < sdm_table_step_size(to)) {
+    rc = copy_group(from, to, end, work);
+  }
+  return rc;
+}
+
+static int add_leaf(sdm_table_file *to, const sdm_table_key *keys, int count) {
+  sdm_node leaf = {.count = (uint8_t)count};
+  for (int i = 0; i < count; i++) {
+    uint32_t *slot = &sdm_node_item(&leaf, i)[SDM_ITEM_SLOT];
+    if (sdm_table_slot_of(to, keys[i].bytes, keys[i].size, slot) != 0) return SDM_CORRUPT;
+  }
+  sdm_node_set_keys(&leaf, keys);
+  int rc = sdm_table_append_leaf(to, &leaf, keys[0]);
+  return rc == 0 ? sdm_table_defer_commit(to) : rc;
+}
+
+/* Appends one step's leaves, and marks the file as ordered after the last. */
+static int copy_leaves(sdm_table_file *from, sdm_table_file *to) {
+  enum { LEAF_KEYS = 50 }; /* The next few inserts need no split. */
+  sdm_table_cursor cursor = {0};
+  sdm_table_seek seek = {.wanted = SDM_CURSOR_SLOTS};
+  sdm_table_key keys[LEAF_KEYS];
+  int count = 0, rc = sdm_table_last_key(to, &seek.start);
+  for (uint64_t work = 0; rc == 0 && work < SDM_TABLE_STEP;) {
+    sdm_table_entry e;
+    int found = sdm_table_cursor_next(from, &cursor, &seek, &e);
+    if (found < 0) return found;
+    if (found == 0) {
+      to->state.tree.order = SDM_TABLE_ORDERED;
+      break;
+    }
+    __builtin_prefetch(sdm_table_home(to, e.key, (size_t)e.key_size));
+    keys[count++] = seek.start = sdm_table_key_of(&e);
+    work += SDM_TABLE_ENTRY_COST + e.size;
+    if (count < LEAF_KEYS) continue;
+    rc = add_leaf(to, keys, count);
+    count = 0;
+  }
+  return count > 0 ? add_leaf(to, keys, count) : rc;
 }
 
 static int copy_progress(sdm_table_file *from, sdm_table_file *to) {
@@ -142,13 +187,28 @@ static int skip_superseded(sdm_table_file *from, sdm_table_file *to) {
   return sdm_table_oldest_position(from, &to->state.copied);
 }
 
+/* Copying the tree verifies each entry once more, which costs more than an insert if it is large. */
+static void plan_copy(const sdm_table_state *from, sdm_table_state *to) {
+  enum { SMALL_ENTRY = 2048 };
+  bool copies_tree =
+      from->tree.order == SDM_TABLE_ORDERED && from->live_bytes / SMALL_ENTRY <= from->keys;
+  if (copies_tree) to->tree.order = SDM_TABLE_CONVERTING;
+  to->is_hot = from->is_hot && from->live_bytes >= SDM_TABLE_HOT_GROWTH;
+}
+
 int sdm_table_rewrite_step(sdm_table_file *from, sdm_table_file *to) {
   SDM_ASSERT(from != to && from->key_seed == to->key_seed);
+  if (to->state.slots_cleared == 0) plan_copy(&from->state, &to->state);
   int rc = sdm_table_clear_slots(to);
   if (rc != 1 || (rc = skip_superseded(from, to)) != 0) return rc;
-  for (uint64_t work = 0; to->state.copied < from->state.heap_used;) {
-    if (work >= sdm_table_step_size(to)) return sdm_table_commit(to);
-    if ((rc = copy_group(from, to, &work)) != 0) return rc;
+  uint64_t work = 0, published = sdm_table_published_end(&from->state);
+  if (to->state.tree.order == SDM_TABLE_CONVERTING) {
+    rc = copy_entries(from, to, published, &work);
+    if (rc == 0 && to->state.copied >= published) rc = copy_leaves(from, to);
+    if (rc != 0) return rc;
+    if (to->state.tree.order == SDM_TABLE_CONVERTING) return sdm_table_commit(to);
   }
-  return copy_progress(from, to);
+  rc = copy_entries(from, to, from->state.heap_used, &work);
+  if (rc != 0) return rc;
+  return to->state.copied < from->state.heap_used ? sdm_table_commit(to) : copy_progress(from, to);
 }

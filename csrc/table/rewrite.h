@@ -1,7 +1,10 @@
 /* Copies a table's live entries to a new file, to grow it or to reclaim space.
 **
 ** The copy follows the old heap as a reader follows a log, so writers can continue between steps
-** and any process can do the next one.
+** and any process can do the next one. If a process crashes within a step, the copy starts again.
+**
+** The tree comes last. Whenever the copy has all published entries, both files have the same keys,
+** so the old tree supplies the next leaves in order. An open span is copied after the last leaf.
 */
 #ifndef SDM_TABLE_REWRITE_H
 #define SDM_TABLE_REWRITE_H

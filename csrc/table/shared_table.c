@@ -213,6 +213,9 @@ int sdm_table_force_rewrite(sdm_table *t) {
   return cancel_rewrite(t);
 }
 
+/* Release 0.4.0 expects the seed itself. It cannot finish a partial tree, so it must start again. */
+static uint64_t rewrite_id(const sdm_table_file *next) { return next->header.seed << 1; }
+
 static int start_rewrite(sdm_table *t) {
   sdm_table_header h = t->file->header;
   if (h.partitions < t->identity.partitions) h.partitions = t->identity.partitions;
@@ -227,15 +230,15 @@ static int start_rewrite(sdm_table *t) {
   }
   if (rc == 0) rc = check_topic_exists(t);
   if (rc != 0) return rc;
-  t->file->state.next_seed = t->next->header.seed;
+  t->file->state.next_seed = rewrite_id(t->next);
   return sdm_table_commit(t->file);
 }
 
 static bool resume_rewrite(sdm_table *t) {
   uint64_t seed = t->file->state.next_seed;
-  if (t->next && t->next->header.seed != seed) assign(&t->next, NULL);
+  if (t->next && rewrite_id(t->next) != seed) assign(&t->next, NULL);
   if (seed == 0 || (!t->next && open_file(t, t->next_path, &t->next) != 0)) return false;
-  return t->next->header.seed == seed && has_name(t, t->next, t->next_path) &&
+  return rewrite_id(t->next) == seed && has_name(t, t->next, t->next_path) &&
          sdm_table_load(t->next) == 0;
 }
 

@@ -152,6 +152,13 @@ int sdm_table_commit(sdm_table_file *f) {
   return finish_change(f);
 }
 
+/* No sequence has the commit word 0. */
+int sdm_table_defer_commit(sdm_table_file *f) {
+  f->state.sequence++;
+  atomic_store_explicit(&f->page->commit, 0, memory_order_relaxed);
+  return finish_change(f);
+}
+
 int sdm_table_commit_partition(sdm_table_file *f, uint32_t index, const sdm_table_partition *p) {
   if (index >= f->header.partitions) return sdm_table_file_corrupt(f);
   f->state.partition_index = index;
@@ -160,17 +167,37 @@ int sdm_table_commit_partition(sdm_table_file *f, uint32_t index, const sdm_tabl
   return sdm_table_commit(f);
 }
 
+/* A write creates pages in large groups, for a third of the cost of faulting on each of them. */
+static int write_zeros(sdm_table_file *f, int64_t from, int64_t to) {
+  enum { GROUP = 256 << 10 };
+  static char zeros[GROUP]; /* As a constant, it would enlarge the library's file. */
+  while (from < to) {
+    int64_t end = (from / GROUP + 1) * GROUP;
+    int rc = f->fs->write(f->file, zeros, (size_t)((end < to ? end : to) - from), from);
+    if (rc < 0) return rc;
+    from = end;
+  }
+  return 0;
+}
+
+static uint64_t next_heap_size(const sdm_table_file *f, uint64_t heap_bytes) {
+  enum { DOUBLE_UP_TO = 64 << 10, STEP_MAX = 4 << 20 };
+  if (f->state.is_hot) {
+    uint64_t file_size = heap_start(&f->header) + heap_bytes;
+    return heap_bytes + SDM_TABLE_HOT_GROWTH - file_size % SDM_TABLE_HOT_GROWTH;
+  }
+  uint64_t step = (heap_bytes < DOUBLE_UP_TO ? heap_bytes : DOUBLE_UP_TO) + heap_bytes / 32;
+  return heap_bytes + (step < STEP_MAX ? step : STEP_MAX);
+}
+
 /* Blocks are reserved before they are touched, so a full disk is an error and not a fault. */
 int sdm_table_allocate(sdm_table_file *f, uint64_t heap_bytes) {
-  enum { DOUBLE_UP_TO = 64 << 10, STEP_HOT = 1 << 20, STEP_MAX = 4 << 20 };
   if (heap_bytes <= f->state.heap_allocated) return 0;
-  uint64_t step = (heap_bytes < DOUBLE_UP_TO ? heap_bytes : DOUBLE_UP_TO) + heap_bytes / 32;
-  /* The kernel creates pages in larger groups if the file ends further ahead. */
-  if (f->state.is_hot && step < STEP_HOT) step = STEP_HOT;
-  uint64_t size = heap_bytes + (step < STEP_MAX ? step : STEP_MAX);
+  uint64_t size = next_heap_size(f, heap_bytes);
   if (size > f->header.heap_limit) size = f->header.heap_limit;
   int64_t heap = (int64_t)heap_start(&f->header), from = heap + (int64_t)f->state.heap_allocated;
   int rc = f->file->fs->allocate(f->file, from, heap + (int64_t)size);
+  if (rc == 0 && f->state.is_hot) rc = write_zeros(f, from, heap + (int64_t)size);
   if (rc < 0) return rc;
   f->state.heap_allocated = size;
   atomic_store(&f->page->heap_allocated, size);

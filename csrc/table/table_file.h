@@ -15,6 +15,8 @@
 #define SDM_TABLE_SIZE_MAX ((uint64_t)1 << 40)
 #define SDM_TABLE_NONE UINT64_MAX
 
+enum { SDM_TABLE_HOT_GROWTH = 512 << 10 }; /* A hot file grows to multiples of this size. */
+
 typedef struct sdm_table_header { /* only the boot id changes (stamp.h) */
   char magic[8];
   uint32_t version, partitions;
@@ -47,7 +49,7 @@ typedef struct sdm_node_queue {
 } sdm_node_queue;
 
 typedef struct sdm_table_tree { /* tree.h */
-  uint32_t order;               /* a converting file has no tree, but its rewrite will */
+  uint32_t order;               /* a converting file has no tree yet, or only its beginning */
   uint32_t root, height;        /* an empty tree has the height 0 */
   sdm_node_queue free;
 } sdm_table_tree;
@@ -77,7 +79,7 @@ typedef struct sdm_table_state {
   uint16_t is_blurred, has_blurred_goals; /* span.h */
   uint32_t ready;               /* 1 once the build has reached the end of every partition */
   uint64_t expiring, expire_at; /* the partitions that are expiring, and the scan's position */
-  uint64_t next_seed;           /* the file that is being written to replace this one, or 0 */
+  uint64_t next_seed;           /* identifies the file that will replace this one, or 0 */
   uint64_t copied;              /* in that file: the bytes of the old heap that it covers */
   uint64_t erased;              /* the log's cleaning progress at the last erasure */
   uint64_t cuts, published_cut; /* how often goals were set, and that as of the last span's end */
@@ -161,5 +163,9 @@ int sdm_table_commit(sdm_table_file *f);
 int sdm_table_commit_partition(sdm_table_file *f, uint32_t index, const sdm_table_partition *p);
 int sdm_table_allocate(sdm_table_file *f, uint64_t heap_bytes);
 int sdm_table_allocate_slots(sdm_table_file *f, uint64_t from, uint64_t to);
+
+/* Finishes a change to a file that has no readers yet. The file is invalid until the next commit,
+** so nobody continues it after a crash. */
+int sdm_table_defer_commit(sdm_table_file *f);
 
 #endif

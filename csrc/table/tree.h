@@ -5,14 +5,17 @@
 ** merged: deletions leave garbage in the heap too, and the rewrite that follows builds a new tree.
 **
 ** Replaced nodes are reused after a delay; a reader copies each node, and seeks again if it is too
-** new. A rewrite builds the new tree by ordinary inserts, which makes converting an unordered file
-** the same operation. While a file has no tree and cannot be converted, a range scans it for every
-** 128 keys. The tree takes 10 to 20 bytes per key.
+** new. Converting an unordered file is a rewrite with ordinary inserts. While a file has no tree
+** and cannot be converted, a range scans it for every 128 keys. The tree takes 10 to 20 bytes per
+** key.
+**
+** Other rewrites append whole leaves (rewrite.h). Meanwhile the tree is partial: it has all keys up
+** to its last one, and ignores changes beyond that.
 */
 #ifndef SDM_TABLE_TREE_H
 #define SDM_TABLE_TREE_H
 
-#include "table/hash_table.h"
+#include "table/tree_node.h"
 
 /* The work to do in one step that adds or deletes keys, which takes longer with a tree. */
 static inline uint64_t sdm_table_step_size(const sdm_table_file *f) {
@@ -21,5 +24,11 @@ static inline uint64_t sdm_table_step_size(const sdm_table_file *f) {
 
 /* Prepares a change for the next commit. Returns 0, SDM_TABLE_NO_ROOM or an error. */
 int sdm_table_insert(sdm_table_file *f, const sdm_table_entry *e);
+
+/* The same for a leaf whose keys follow those of a partial tree. `first` is its first key. */
+int sdm_table_append_leaf(sdm_table_file *f, const sdm_node *leaf, sdm_table_key first);
+
+/* Finds the last key of the writer's tree. Its `bytes` are NULL if the tree is empty. */
+int sdm_table_last_key(sdm_table_file *f, sdm_table_key *out);
 
 #endif

@@ -96,7 +96,19 @@ int sdm_node_rank(sdm_table_file *f, const sdm_table_state *s, sdm_node *n, sdm_
   return low;
 }
 
-/* Computes the prefix and the heads from the keys. */
+void sdm_node_set_keys(sdm_node *n, const sdm_table_key *keys) {
+  int first = first_key(n), count = n->count - first;
+  sdm_table_key low = keys[0], high = keys[count - 1];
+  size_t size = 0;
+  for (; size < low.size && size < high.size && size < UINT16_MAX; size++) {
+    if (low.bytes[size] != high.bytes[size]) break;
+    if (size < SDM_NODE_PREFIX) n->prefix[size] = low.bytes[size];
+  }
+  n->prefix_size = (uint16_t)size;
+  for (int i = 0; i < count; i++) sdm_node_item(n, first + i)[SDM_ITEM_HEAD] = head_of(n, keys[i]);
+}
+
+/* Computes the prefix and the heads again. */
 static int abbreviate(sdm_table_file *f, sdm_node *n) {
   uint32_t slots[ITEMS_MAX] = {0};
   sdm_table_key keys[ITEMS_MAX] = {{0}};
@@ -110,14 +122,7 @@ static int abbreviate(sdm_table_file *f, sdm_node *n) {
   for (int i = 0; i < count; i++) {
     if (key_in(f, &f->state, slots[i], &keys[i]) != 0) return SDM_CORRUPT;
   }
-  sdm_table_key low = keys[0], high = keys[count - 1];
-  size_t size = 0;
-  for (; size < low.size && size < high.size && size < UINT16_MAX; size++) {
-    if (low.bytes[size] != high.bytes[size]) break;
-    if (size < SDM_NODE_PREFIX) n->prefix[size] = low.bytes[size];
-  }
-  n->prefix_size = (uint16_t)size;
-  for (int i = 0; i < count; i++) sdm_node_item(n, first + i)[SDM_ITEM_HEAD] = head_of(n, keys[i]);
+  sdm_node_set_keys(n, keys);
   return 0;
 }
 

@@ -64,6 +64,9 @@ int sdm_node_insert(sdm_table_file *f, sdm_node *n, int at, uint32_t slot, uint3
 void sdm_node_remove(sdm_node *n, int at);
 int sdm_node_split(sdm_table_file *f, sdm_node *n, int at, sdm_node *right);
 
+/* Computes the prefix and the heads of a copy from its keys, of which it has at least one. */
+void sdm_node_set_keys(sdm_node *n, const sdm_table_key *keys);
+
 /* Makes sure that `count` nodes can be stored. Returns 0, SDM_TABLE_NO_ROOM or an error. */
 int sdm_node_reserve(sdm_table_file *f, uint32_t count);
 int sdm_node_store(sdm_table_file *f, sdm_node *n, uint32_t *id);
