@@ -30,7 +30,7 @@ typedef struct entry {
 
 static entry *_Atomic buckets[BUCKETS];
 static atomic_size_t mapped, starved;
-static atomic_bool on_btrfs; /* whether any writable mapping has been */
+atomic_bool sdm_mapping_on_btrfs; /* whether any writable mapping has been */
 static atomic_size_t page_size;
 
 static entry *find_entry(uintptr_t address) {
@@ -133,7 +133,7 @@ int sdm_mapping_open(int fd, const char *path, const char *root, size_t size, bo
     munmap(start, size);
     return sdm_no_memory();
   }
-  if (writable && sdm_disk_is_btrfs(fd)) atomic_store(&on_btrfs, true);
+  if (writable && sdm_disk_is_btrfs(fd)) atomic_store(&sdm_mapping_on_btrfs, true);
   atomic_store(&e->reserve, reserve);
   atomic_store(&e->size, size);
   atomic_fetch_add(&mapped, 1);
@@ -156,11 +156,11 @@ void sdm_mapping_close(void *start, size_t size) {
 }
 
 size_t sdm_mapping_safe_span(const void *to) {
-  if (!atomic_load_explicit(&on_btrfs, memory_order_relaxed)) return INT32_MAX;
+  if (!atomic_load_explicit(&sdm_mapping_on_btrfs, memory_order_relaxed)) return INT32_MAX;
   return page_size - ((uintptr_t)to & (page_size - 1));
 }
 
-void *sdm_mapping_copy(void *to, const void *from, size_t size) {
+void *sdm_mapping_copy_spans(void *to, const void *from, size_t size) {
   const char *rest = from;
   for (size_t span; (span = sdm_mapping_safe_span(to)) < size; rest += span, size -= span) {
     to = mempcpy(to, rest, span);

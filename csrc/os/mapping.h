@@ -10,8 +10,9 @@
 #ifndef SDM_OS_MAPPING_H
 #define SDM_OS_MAPPING_H
 
+#include <stdatomic.h>
 #include <stdbool.h>
-#include <stddef.h>
+#include <string.h>
 
 int sdm_mapping_open(int fd, const char *path, const char *root, size_t size, bool writable,
                      void **out);
@@ -22,8 +23,16 @@ void sdm_mapping_close(void *start, size_t size);
 ** without regard to that: up to the end of the page if Btrfs is in use, and otherwise INT32_MAX. */
 size_t sdm_mapping_safe_span(const void *to);
 
+extern atomic_bool sdm_mapping_on_btrfs;
+void *sdm_mapping_copy_spans(void *to, const void *from, size_t size);
+
 /* mempcpy into a mapping, in such spans. */
-void *sdm_mapping_copy(void *to, const void *from, size_t size);
+static inline void *sdm_mapping_copy(void *to, const void *from, size_t size) {
+  if (atomic_load_explicit(&sdm_mapping_on_btrfs, memory_order_relaxed)) {
+    return sdm_mapping_copy_spans(to, from, size);
+  }
+  return (char *)memcpy(to, from, size) + size;
+}
 
 /* Whether a page of an open mapping was replaced for lack of disk space. */
 bool sdm_mapping_starved(void);

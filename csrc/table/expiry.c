@@ -50,7 +50,8 @@ static int visit(sdm_table_file *f, const sdm_table_entry *e) {
   if (!e->is_extended && e->offset >= p.start) {
     return f->state.was_extended ? 0 : finish_partition(f, e->partition, &p);
   }
-  if ((rc = sdm_table_is_newest(f, e)) == 1) rc = sdm_table_drop_expired(f, e);
+  rc = sdm_table_is_newest(f, e, sdm_table_hash(f, e->key, (size_t)e->key_size));
+  if (rc == 1) rc = sdm_table_drop_expired(f, e);
   return rc == 1 ? sdm_table_commit(f) : rc;
 }
 

@@ -10,7 +10,7 @@
 
 /* A slot has 40 bits for the entry's position plus one, 8 bits of the key's hash and 16 check
 ** bits. An empty slot has check bits too, so that a zeroed page does not read as absent keys. */
-enum { TAG_SHIFT = 40, CHECK_SHIFT = 48, CHECKSUM_BYTES = 4 };
+enum { TAG_SHIFT = 40, CHECK_SHIFT = 48, CHECKSUM_BYTES = 4, NUMBERS_MAX = 8 };
 /* These lie below an entry's partition. */
 enum { IS_EXTENDED = 1, HAS_DEADLINE = 2, HAS_HEADERS = 4, HAS_LINK = 8, FLAG_BITS = 4 };
 
@@ -25,7 +25,7 @@ static uint64_t seal_slot(uint64_t index, uint64_t bits) {
 
 static uint64_t slot_position(uint64_t slot) { return slot % SDM_TABLE_SIZE_MAX - 1; }
 
-static uint64_t hash_key(const sdm_table_file *f, const void *key, size_t size) {
+__attribute__((flatten)) static uint64_t hash_key(const sdm_table_file *f, const void *key, size_t size) {
   return sdm_hash64_on(f->key_seed, key, size);
 }
 
@@ -41,7 +41,7 @@ static uint64_t following_slot(const sdm_table_file *f, uint64_t index) {
   return index + 1 < f->header.slot_count ? index + 1 : 0;
 }
 
-static uint32_t entry_checksum(const sdm_table_file *f, uint64_t position, uint64_t size) {
+__attribute__((flatten)) static uint32_t entry_checksum(const sdm_table_file *f, uint64_t position, uint64_t size) {
   const uint8_t *body = f->heap + position + CHECKSUM_BYTES;
   return (uint32_t)sdm_hash64_on(f->header.seed + position, body, size - CHECKSUM_BYTES);
 }
@@ -51,34 +51,39 @@ int sdm_table_entry_at(sdm_table_file *f, uint64_t position, sdm_table_entry *ou
   if (limit > f->header.heap_limit || position >= limit || limit - position <= CHECKSUM_BYTES) {
     return sdm_table_file_corrupt(f);
   }
-  const uint8_t *start = f->heap + position, *end = f->heap + limit, *p = start + CHECKSUM_BYTES;
+  const uint8_t *start = f->heap + position, *head = start;
+  uint64_t room = limit - position;
+  /* Padding near the end of the file spares each byte of the numbers a bounds check. */
+  uint8_t padded[CHECKSUM_BYTES + NUMBERS_MAX * SDM_TABLE_VARINT_MAX];
+  if (room < sizeof padded) head = memcpy(memset(padded, 0, sizeof padded), start, room);
+  const uint8_t *p = head + CHECKSUM_BYTES;
   __builtin_prefetch(start + 64);
   __builtin_prefetch(start + 128);
-  uint64_t key_size = sdm_table_get_varint(&p, end), value_field = sdm_table_get_varint(&p, end);
+  uint64_t key_size = sdm_table_take_varint(&p), value_field = sdm_table_take_varint(&p);
   uint64_t value_size = value_field > 0 ? value_field - 1 : 0;
-  uint64_t partition_field = sdm_table_get_varint(&p, end);
+  uint64_t partition_field = sdm_table_take_varint(&p);
   out->partition = (uint32_t)(partition_field >> FLAG_BITS);
   out->is_extended = partition_field & IS_EXTENDED;
   out->has_headers = partition_field & HAS_HEADERS;
-  out->offset = (int64_t)sdm_table_get_varint(&p, end);
-  out->timestamp = (int64_t)sdm_table_get_varint(&p, end);
-  out->deadline = partition_field & HAS_DEADLINE ? (int64_t)sdm_table_get_varint(&p, end) : 0;
-  uint64_t link = partition_field & HAS_LINK ? sdm_table_get_varint(&p, end) : 0;
+  out->offset = (int64_t)sdm_table_take_varint(&p);
+  out->timestamp = (int64_t)sdm_table_take_varint(&p);
+  out->deadline = partition_field & HAS_DEADLINE ? (int64_t)sdm_table_take_varint(&p) : 0;
+  uint64_t link = partition_field & HAS_LINK ? sdm_table_take_varint(&p) : 0;
   if (link >> 1 > position) return sdm_table_file_corrupt(f);
   out->previous = link >> 1 ? position - (link >> 1) : SDM_TABLE_NONE;
   out->is_in_span = link & 1;
-  out->others_size = out->is_extended ? sdm_table_get_varint(&p, end) : 0;
-  uint64_t body_size = key_size + value_size + out->others_size;
-  if ((key_size | value_size | out->others_size) > INT32_MAX || body_size > (uint64_t)(end - p)) {
+  out->others_size = out->is_extended ? sdm_table_take_varint(&p) : 0;
+  uint64_t head_size = (uint64_t)(p - head), body_size = key_size + value_size + out->others_size;
+  if ((key_size | value_size | out->others_size) > INT32_MAX || head_size + body_size > room) {
     return sdm_table_file_corrupt(f);
   }
-  out->key = p;
+  out->key = start + head_size;
   out->key_size = (int32_t)key_size;
-  out->value = p + key_size;
+  out->value = out->key + key_size;
   out->value_size = value_field > 0 ? (int32_t)value_size : -1;
   out->others = out->value + value_size;
   out->position = position;
-  out->size = (uint64_t)(p - start) + body_size;
+  out->size = head_size + body_size;
   uint32_t checksum = entry_checksum(f, position, out->size);
   if (memcmp(start, &checksum, CHECKSUM_BYTES) != 0) return sdm_table_file_corrupt(f);
   if (out->partition == SDM_TABLE_GAP) out->size = (uint64_t)out->offset;
@@ -140,10 +145,34 @@ int sdm_table_lookup(sdm_table_file *f, const void *key, size_t size, sdm_table_
   return rc == 1 ? sdm_table_entry_is_kept(out) : rc;
 }
 
-int sdm_table_lookup_newest(sdm_table_file *f, const void *key, size_t size, sdm_table_entry *out) {
-  uint64_t index;
-  int rc = probe(f, hash_key(f, key, size), key, size, &index, out);
-  return rc == 1 ? sdm_table_entry_is_kept(out) : rc;
+uint64_t sdm_table_hash(const sdm_table_file *f, const void *key, size_t size) {
+  return hash_key(f, key, size);
+}
+
+int sdm_table_locate_hashed(sdm_table_file *f, uint64_t hash, const void *key, size_t size,
+                            sdm_table_place *out) {
+  out->heap = f->heap;
+  out->seed = f->header.seed;
+  out->hash = hash;
+  int rc = probe(f, hash, key, size, &out->index, &out->entry);
+  out->has_entry = rc == 1;
+  return rc < 0 ? rc : 0;
+}
+
+int sdm_table_locate(sdm_table_file *f, const void *key, size_t size, sdm_table_place *out) {
+  return sdm_table_locate_hashed(f, hash_key(f, key, size), key, size, out);
+}
+
+static uint64_t filled_slot(const sdm_table_place *place, uint64_t position) {
+  return seal_slot(place->index, (place->hash & 0xff) << TAG_SHIFT | (position + 1));
+}
+
+/* The slots that the search passed keep their keys, so only the last one matters. */
+bool sdm_table_place_is_current(const sdm_table_file *f, const sdm_table_place *place) {
+  if (place->heap != f->heap || place->seed != f->header.seed) return false;
+  uint64_t slot = atomic_load_explicit(&f->slots[place->index], memory_order_relaxed);
+  if (!place->has_entry) return slot == seal_slot(place->index, 0);
+  return slot == filled_slot(place, place->entry.position);
 }
 
 int sdm_table_find_before(sdm_table_file *f, uint64_t end, const void *key, size_t size,
@@ -220,8 +249,8 @@ int sdm_table_next(sdm_table_file *f, sdm_table_range *range, sdm_table_entry *o
 }
 
 /* Compares positions only, so that a scan of the heap reads no other entries. */
-int sdm_table_is_newest(sdm_table_file *f, const sdm_table_entry *e) {
-  uint64_t index = home_slot(f, hash_key(f, e->key, (size_t)e->key_size));
+int sdm_table_is_newest(sdm_table_file *f, const sdm_table_entry *e, uint64_t hash) {
+  uint64_t index = home_slot(f, hash);
   for (uint64_t n = 0; n < f->header.slot_count; n++, index = following_slot(f, index)) {
     uint64_t slot = atomic_load_explicit(&f->slots[index], memory_order_relaxed);
     if (slot_parity(index, slot) != 0) break;
@@ -260,8 +289,12 @@ int sdm_table_oldest_position(sdm_table_file *f, uint64_t *out) {
   return 0;
 }
 
+const void *sdm_table_home_hashed(const sdm_table_file *f, uint64_t hash) {
+  return (const void *)&f->slots[home_slot(f, hash)];
+}
+
 const void *sdm_table_home(const sdm_table_file *f, const void *key, size_t size) {
-  return (const void *)&f->slots[home_slot(f, hash_key(f, key, size))];
+  return sdm_table_home_hashed(f, hash_key(f, key, size));
 }
 
 int sdm_table_clear_slots(sdm_table_file *f) {
@@ -306,6 +339,7 @@ static int make_room(sdm_table_file *f, uint64_t bytes, bool needs_slot) {
     f->rejected_bytes = bytes;
     return SDM_TABLE_NO_ROOM;
   }
+  if (s->heap_used + bytes <= s->heap_allocated) return 0;
   return sdm_table_allocate(f, s->heap_used + bytes);
 }
 
@@ -339,15 +373,11 @@ static uint64_t replace(sdm_table_state *s, const sdm_table_entry *old, bool is_
   return (s->heap_used - previous) << 1 | span->is_open;
 }
 
-int sdm_table_set_entry(sdm_table_file *f, const sdm_table_entry *e, bool *was_listed) {
+int sdm_table_set_entry(sdm_table_file *f, const sdm_table_entry *e, const sdm_table_place *place) {
   sdm_table_state *s = &f->state;
-  sdm_table_entry old = {0};
-  uint64_t index, hash = hash_key(f, e->key, (size_t)e->key_size);
-  int found = probe(f, hash, e->key, (size_t)e->key_size, &index, &old);
-  if (found < 0) return found;
-  bool was_kept = found && sdm_table_entry_is_kept(&old), is_kept = sdm_table_entry_is_kept(e);
-  bool was_live = found && old.value_size >= 0, is_live = e->value_size >= 0;
-  *was_listed = found && sdm_table_entry_is_listed(&old);
+  const sdm_table_entry *old = place->has_entry ? &place->entry : NULL;
+  bool was_kept = old && sdm_table_entry_is_kept(old), is_kept = sdm_table_entry_is_kept(e);
+  bool was_live = old && old->value_size >= 0, is_live = e->value_size >= 0;
   if (!was_kept && !is_kept) return 0;
   if (e->others_size > INT32_MAX) {
     return sdm_fail(SDM_TOO_LARGE, "%s: the values of one key are too large", f->file->path);
@@ -355,19 +385,19 @@ int sdm_table_set_entry(sdm_table_file *f, const sdm_table_entry *e, bool *was_l
 
   uint64_t bytes = SDM_TABLE_ENTRY_OVERHEAD + (uint64_t)e->key_size + e->others_size +
                    (is_live ? (uint64_t)e->value_size : 0);
-  int rc = make_room(f, bytes, !found);
+  int rc = make_room(f, bytes, !old);
   if (rc != 0) return rc;
 
-  uint64_t size = write_entry(f, s->heap_used, e, replace(s, found ? &old : NULL, is_kept));
+  uint64_t size = write_entry(f, s->heap_used, e, replace(s, old, is_kept));
   SDM_ASSERT(size <= bytes && s->heap_used + size <= s->heap_allocated);
-  s->slot_index = index;
-  s->slot = seal_slot(index, (hash & 0xff) << TAG_SHIFT | (s->heap_used + 1));
+  s->slot_index = place->index;
+  s->slot = filled_slot(place, s->heap_used);
   s->heap_used += size;
   /* The next entry's checksum waits for its stores, so their cache lines are fetched now. */
   for (int line = 1; line <= 3; line++) __builtin_prefetch(f->heap + s->heap_used + 64 * line, 1);
-  s->slots_used += !found;
+  s->slots_used += !old;
   s->keys = s->keys + is_live - was_live;
-  s->extended = s->extended + e->is_extended - (found && old.is_extended);
+  s->extended = s->extended + e->is_extended - (old && old->is_extended);
   s->was_extended |= e->is_extended;
   s->live_bytes += is_kept ? size : 0;
   return 0;

@@ -91,14 +91,36 @@ void sdm_table_prefetch_entries(const sdm_table_file *f, const uint32_t *slots, 
 
 /* The rest is for the writer. */
 
-/* As sdm_table_lookup, with the changes of an open span. */
-int sdm_table_lookup_newest(sdm_table_file *f, const void *key, size_t size, sdm_table_entry *out);
+/* The result of a search for a key, which spares its change another search. */
+typedef struct sdm_table_place {
+  const uint8_t *heap; /* with `seed`, it identifies the file's mapping */
+  uint64_t seed, hash;
+  uint64_t index; /* of the key's slot, or of the empty one that it would take */
+  bool has_entry;
+  sdm_table_entry entry; /* the newest, even if it is deleted or unpublished */
+} sdm_table_place;
+
+/* A key has the same hash in all files of a topic. */
+uint64_t sdm_table_hash(const sdm_table_file *f, const void *key, size_t size);
+
+/* Needs no lock. Returns 0 or SDM_CORRUPT. The second is for a caller that has the hash. */
+int sdm_table_locate(sdm_table_file *f, const void *key, size_t size, sdm_table_place *out);
+int sdm_table_locate_hashed(sdm_table_file *f, uint64_t hash, const void *key, size_t size,
+                            sdm_table_place *out);
+
+/* Whether a new search of that file would have the same result. */
+bool sdm_table_place_is_current(const sdm_table_file *f, const sdm_table_place *place);
+
+/* Returns the place's entry if it is kept, or NULL. */
+static inline const sdm_table_entry *sdm_table_kept_at(const sdm_table_place *place) {
+  return place->has_entry && sdm_table_entry_is_kept(&place->entry) ? &place->entry : NULL;
+}
 
 /* Decodes the entry at a position of the heap. */
 int sdm_table_entry_at(sdm_table_file *f, uint64_t position, sdm_table_entry *out);
 
 /* Returns 1 if the entry is the newest of its key, 0 if not, or SDM_CORRUPT. */
-int sdm_table_is_newest(sdm_table_file *f, const sdm_table_entry *e);
+int sdm_table_is_newest(sdm_table_file *f, const sdm_table_entry *e, uint64_t hash);
 
 /* Finds the slot of a key that is known to have one. Returns 0 or SDM_CORRUPT. */
 int sdm_table_slot_of(sdm_table_file *f, const void *key, size_t size, uint32_t *out);
@@ -108,6 +130,7 @@ int sdm_table_oldest_position(sdm_table_file *f, uint64_t *out);
 
 /* The address of the first slot that the key may be in, for prefetching. */
 const void *sdm_table_home(const sdm_table_file *f, const void *key, size_t size);
+const void *sdm_table_home_hashed(const sdm_table_file *f, uint64_t hash);
 
 /* A prefetch that misses the TLB stalls the processor. Adjacent ones share that wait. */
 static inline void sdm_table_prefetch_all(const void *const *slots, int count) {
@@ -120,7 +143,7 @@ int sdm_table_clear_slots(sdm_table_file *f);
 /* These prepare a change for the next commit, and return 0, SDM_TABLE_NO_ROOM or an error. */
 
 /* Does not maintain the tree; sdm_table_insert does. */
-int sdm_table_set_entry(sdm_table_file *f, const sdm_table_entry *e, bool *was_listed);
+int sdm_table_set_entry(sdm_table_file *f, const sdm_table_entry *e, const sdm_table_place *place);
 
 /* Takes aligned bytes of the heap for another use. A scan sees them as a deleted entry. */
 int sdm_table_add_gap(sdm_table_file *f, uint64_t size, uint64_t alignment, uint64_t *position);

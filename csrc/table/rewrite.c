@@ -71,15 +71,21 @@ static int follow_span(const sdm_table_file *from, sdm_table_file *to, uint64_t 
   return rc == 0 ? sdm_table_begin_span(to) : rc;
 }
 
+static int insert(sdm_table_file *to, const sdm_table_entry *e, uint64_t hash) {
+  sdm_table_place place;
+  int rc = sdm_table_locate_hashed(to, hash, e->key, (size_t)e->key_size, &place);
+  return rc == 0 ? sdm_table_insert(to, e, &place) : rc;
+}
+
 /* Deletions are copied too, because the key's earlier value may have been. */
-static int copy_entry(sdm_table_file *from, sdm_table_file *to, const sdm_table_entry *e) {
+static int copy_entry(sdm_table_file *from, sdm_table_file *to, const sdm_table_entry *e, uint64_t hash) {
   const sdm_table_span *span = &from->state.span;
   int rc = follow_span(from, to, e->position);
-  int is_needed = rc == 0 ? sdm_table_is_newest(from, e) : rc;
+  int is_needed = rc == 0 ? sdm_table_is_newest(from, e, hash) : rc;
   if (is_needed == 0 && span->is_open && e->position < span->heap_end) {
     is_needed = sdm_table_is_published(from, e);
   }
-  rc = is_needed == 1 ? sdm_table_insert(to, e) : is_needed;
+  rc = is_needed == 1 ? insert(to, e, hash) : is_needed;
   if (rc != 0) return rc;
   SDM_ASSERT(to->state.copied == e->position); /* No entry is skipped or copied twice. */
   to->state.copied = e->position + e->size;
@@ -89,20 +95,22 @@ static int copy_entry(sdm_table_file *from, sdm_table_file *to, const sdm_table_
 static int copy_group(sdm_table_file *from, sdm_table_file *to, uint64_t end, uint64_t *work) {
   sdm_table_entry group[SDM_TABLE_GROUP];
   const void *old_slots[SDM_TABLE_GROUP], *new_slots[SDM_TABLE_GROUP];
+  uint64_t hashes[SDM_TABLE_GROUP];
   uint64_t position = to->state.copied;
   uint64_t step = sdm_table_step_size(to);
   int count = 0, rc = 0;
   while (count < SDM_TABLE_GROUP && position < end && *work < step) {
     sdm_table_entry *e = &group[count];
     if ((rc = sdm_table_entry_at(from, position, e)) != 0) return rc;
-    old_slots[count] = sdm_table_home(from, e->key, (size_t)e->key_size);
-    new_slots[count++] = sdm_table_home(to, e->key, (size_t)e->key_size);
+    uint64_t hash = hashes[count] = sdm_table_hash(from, e->key, (size_t)e->key_size);
+    old_slots[count] = sdm_table_home_hashed(from, hash);
+    new_slots[count++] = sdm_table_home_hashed(to, hash);
     position += e->size;
     *work += SDM_TABLE_ENTRY_COST + e->size;
   }
   sdm_table_prefetch_all(old_slots, count);
   sdm_table_prefetch_all(new_slots, count);
-  for (int i = 0; rc == 0 && i < count; i++) rc = copy_entry(from, to, &group[i]);
+  for (int i = 0; rc == 0 && i < count; i++) rc = copy_entry(from, to, &group[i], hashes[i]);
   return rc;
 }
 

@@ -53,6 +53,7 @@ int sdm_table_new(sdm_store *s, const char *topic, const uint8_t *topic_id, sdm_
 
 static void assign(sdm_table_file **field, sdm_table_file *f) {
   sdm_table_file *old = *field;
+  if (old == f) return;
   *field = f ? sdm_table_file_ref(f) : NULL;
   sdm_table_file_unref(old);
 }
@@ -110,7 +111,7 @@ static void release_evicted_view(sdm_table *t) {
   sdm_table_yield_space(&t->space, f);
 }
 
-static int map_current(sdm_table *t) {
+static inline int map_current(sdm_table *t) {
   release_evicted_view(t);
   if (t->file && !sdm_table_file_is_retired(t->file) && !t->file->corrupt) return 0;
   if (has_name(t, t->file, t->path)) return 0;
@@ -322,7 +323,7 @@ int64_t sdm_table_stalled_ms(const sdm_table *t) {
 }
 
 /* A crashed holder needs no special care, since every writer repeats the last change. */
-static int lock(sdm_table *t, int wait_ms) {
+static inline int lock(sdm_table *t, int wait_ms) {
   sdm_store *s = t->store;
   bool died;
   int rc = sdm_store_check_writable(s);
@@ -383,7 +384,7 @@ int sdm_table_remove(sdm_table *t, int wait_ms) {
   return rc;
 }
 
-uint32_t sdm_table_record_hash(const sdm_record *r) {
+__attribute__((flatten)) uint32_t sdm_table_record_hash(const sdm_record *r) {
   uint64_t hash = (uint64_t)r->timestamp;
   if (r->key_size >= 0) hash = sdm_hash64_on(hash, r->key, (size_t)r->key_size);
   if (r->value_size >= 0) hash = sdm_hash64_on(hash, r->value, (size_t)r->value_size);
@@ -397,6 +398,10 @@ static bool is_within_span(const sdm_table *t, uint32_t index, int64_t offset) {
 }
 
 int sdm_table_apply(sdm_table *t, uint32_t index, sdm_table_partition *p, const sdm_record *r) {
+  return sdm_table_apply_at(t, index, p, r, NULL);
+}
+
+int sdm_table_apply_at(sdm_table *t, uint32_t index, sdm_table_partition *p, const sdm_record *r, const sdm_table_place *place) {
   SDM_ASSERT(sdm_lock_is_held(&lock_of(t)->mutex));
   SDM_ASSERT(r->offset >= p->position && is_within_span(t, index, r->offset));
   sdm_table_entry e = {.key = r->key,
@@ -408,7 +413,7 @@ int sdm_table_apply(sdm_table *t, uint32_t index, sdm_table_partition *p, const 
                        .timestamp = r->timestamp,
                        .deadline = r->value_size < 0 ? 0 : sdm_record_deadline(r)};
   e.has_headers = sdm_record_has_own_headers(r, e.deadline != 0);
-  int rc = r->key_size < 0 ? 0 : sdm_table_add_version(t->file, &e);
+  int rc = r->key_size < 0 ? 0 : sdm_table_add_version(t->file, &e, place);
   if (rc == SDM_TABLE_FORGOT) {
     t->keeps_tombstones = true;
     return sdm_table_discard(
@@ -430,7 +435,7 @@ int sdm_table_publish(sdm_table *t, bool ends_span) {
   int rc = f->state.expiring ? sdm_table_expire(f) : 0;
   t->full = rc == SDM_TABLE_NO_ROOM;
   if (rc != 0 || f->state.expiring) return rc < 0 ? rc : SDM_TABLE_MORE;
-  if (ends_span && (rc = sdm_table_end_span(f)) != 0) return rc;
+  if (ends_span && f->state.span.is_open && (rc = sdm_table_end_span(f)) != 0) return rc;
   if (!f->state.ready) {
     f->state.ready = 1;
     if ((rc = sdm_table_commit(f)) < 0) return rc;

@@ -52,8 +52,6 @@ int sdm_table_file_corrupt(sdm_table_file *f) {
   return SDM_CORRUPT;
 }
 
-static uint64_t commit_word(uint64_t sequence) { return ~sequence << 32 | (uint32_t)sequence; }
-
 static bool is_plausible(const sdm_table_header *h, const sdm_table_state *s) {
   return s->live_bytes <= s->heap_used && s->heap_used <= s->heap_allocated &&
          s->heap_allocated <= h->heap_limit && s->keys <= s->slots_used &&
@@ -68,17 +66,13 @@ static bool is_plausible(const sdm_table_header *h, const sdm_table_state *s) {
 int sdm_table_read_state(sdm_table_file *f, sdm_table_state *out) {
   for (;;) {
     uint64_t commit = atomic_load_explicit(&f->page->commit, memory_order_acquire);
-    *out = f->page->states[commit & 1];
+    sdm_table_copy_state(out, &f->page->states[commit & 1]);
     atomic_thread_fence(memory_order_acquire);
-    if (commit == commit_word(out->sequence) && out->checksum == sdm_table_state_checksum(f, out)) {
+    if (commit == sdm_table_commit_word(out->sequence) && out->checksum == sdm_table_state_checksum(f, out)) {
       return is_plausible(&f->header, out) ? 0 : sdm_table_file_corrupt(f);
     }
     if (commit == atomic_load(&f->page->commit)) return sdm_table_file_corrupt(f);
   }
-}
-
-bool sdm_table_is_latest(const sdm_table_file *f, const sdm_table_state *s) {
-  return commit_word(s->sequence) == atomic_load(&f->page->commit);
 }
 
 static bool copy_partition(sdm_table_file *f, uint32_t index, sdm_table_partition *out) {
@@ -87,7 +81,7 @@ static bool copy_partition(sdm_table_file *f, uint32_t index, sdm_table_partitio
   return out->checksum == sdm_table_partition_checksum(f, index, out);
 }
 
-int sdm_table_read_partition(sdm_table_file *f, uint32_t index, sdm_table_partition *out) {
+__attribute__((noinline)) static int verify_partition(sdm_table_file *f, uint32_t index, sdm_table_partition *out) {
   sdm_table_state state;
   *out = UNREAD;
   if (index >= f->header.partitions || copy_partition(f, index, out)) return 0;
@@ -100,6 +94,17 @@ int sdm_table_read_partition(sdm_table_file *f, uint32_t index, sdm_table_partit
     }
     if (sdm_table_is_latest(f, &state)) return sdm_table_file_corrupt(f);
   }
+}
+
+/* Bytes that equal those of this handle's last commit need no checksum. */
+int sdm_table_read_partition(sdm_table_file *f, uint32_t index, sdm_table_partition *out) {
+  const sdm_table_partition *own = &f->state.partition;
+  if (index != f->last_partition || memcmp(&f->page->partitions[index], own, sizeof *own) != 0) {
+    return verify_partition(f, index, out);
+  }
+  atomic_thread_fence(memory_order_acquire);
+  *out = *own;
+  return 0;
 }
 
 /* A store that faulted went to a private page of zeros (os/mapping.h), which its neighbors show. */
@@ -133,9 +138,14 @@ static bool is_loaded(const sdm_table_file *f) {
          memcmp(ours + TAIL, latest + TAIL, sizeof f->state - TAIL) == 0;
 }
 
+static int reload(sdm_table_file *f) {
+  f->last_partition = SDM_TABLE_NONE;
+  return sdm_table_read_state(f, &f->state);
+}
+
 int sdm_table_load(sdm_table_file *f) {
   if (f->corrupt) return sdm_table_file_corrupt(f);
-  int rc = is_loaded(f) ? 0 : sdm_table_read_state(f, &f->state);
+  int rc = is_loaded(f) ? 0 : reload(f);
   return rc < 0 ? rc : finish_change(f);
 }
 
@@ -147,8 +157,8 @@ int sdm_table_commit(sdm_table_file *f) {
   SDM_ASSERT(s->heap_used <= s->heap_allocated && s->heap_allocated <= f->header.heap_limit);
   s->sequence++;
   s->checksum = sdm_table_state_checksum(f, s);
-  f->page->states[s->sequence & 1] = *s;
-  atomic_store_explicit(&f->page->commit, commit_word(s->sequence), memory_order_release);
+  sdm_table_copy_state(&f->page->states[s->sequence & 1], s);
+  atomic_store_explicit(&f->page->commit, sdm_table_commit_word(s->sequence), memory_order_release);
   return finish_change(f);
 }
 
@@ -161,9 +171,10 @@ int sdm_table_defer_commit(sdm_table_file *f) {
 
 int sdm_table_commit_partition(sdm_table_file *f, uint32_t index, const sdm_table_partition *p) {
   if (index >= f->header.partitions) return sdm_table_file_corrupt(f);
-  f->state.partition_index = index;
+  uint64_t checksum = sdm_table_partition_checksum(f, index, p);
+  f->state.partition_index = f->last_partition = index;
   f->state.partition = *p;
-  f->state.partition.checksum = sdm_table_partition_checksum(f, index, p);
+  f->state.partition.checksum = checksum;
   return sdm_table_commit(f);
 }
 
@@ -257,6 +268,7 @@ static int map(sdm_table_file *f, bool writable) {
   if (rc < 0) return rc;
   f->fs = f->file->fs;
   f->page = start;
+  f->last_partition = SDM_TABLE_NONE;
   f->key_seed = sdm_hash64(f->header.topic_id, sizeof f->header.topic_id);
   f->saved = f->page->partitions + f->header.partitions;
   f->goals = (int64_t *)(f->saved + f->header.partitions);

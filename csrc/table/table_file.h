@@ -9,6 +9,8 @@
 #ifndef SDM_TABLE_TABLE_FILE_H
 #define SDM_TABLE_TABLE_FILE_H
 
+#include <string.h>
+
 #include "base/partitioner.h"
 #include "os/fs.h"
 
@@ -121,6 +123,7 @@ typedef struct sdm_table_file { /* reference counted; for one thread at a time *
   uint64_t rejected_bytes; /* the last entry that did not fit */
   sdm_table_header header; /* a verified copy */
   sdm_table_state state;   /* the writer's working copy */
+  uint64_t last_partition; /* whose verified copy state.partition is, or SDM_TABLE_NONE */
 } sdm_table_file;
 
 /* Fills in the header's magic, version, inode and seed. The slots are not cleared yet. */
@@ -152,9 +155,23 @@ uint64_t sdm_table_state_checksum(const sdm_table_file *f, const sdm_table_state
 uint64_t sdm_table_partition_checksum(const sdm_table_file *f, uint32_t index,
                                       const sdm_table_partition *p);
 
+static inline uint64_t sdm_table_commit_word(uint64_t sequence) {
+  return ~sequence << 32 | (uint32_t)sequence;
+}
+
+static inline bool sdm_table_is_latest(const sdm_table_file *f, const sdm_table_state *s) {
+  return sdm_table_commit_word(s->sequence) == atomic_load(&f->page->commit);
+}
+
+/* In two parts, because gcc copies more than 256 bytes with a slow string instruction. */
+static inline void sdm_table_copy_state(sdm_table_state *to, const sdm_table_state *from) {
+  enum { SPLIT = 192 };
+  memcpy(to, from, SPLIT);
+  memcpy((char *)to + SPLIT, (const char *)from + SPLIT, sizeof *to - SPLIT);
+}
+
 /* These need no lock. A partition that the file has no room for is returned as never read. */
 int sdm_table_read_state(sdm_table_file *f, sdm_table_state *out);
-bool sdm_table_is_latest(const sdm_table_file *f, const sdm_table_state *s);
 int sdm_table_read_partition(sdm_table_file *f, uint32_t index, sdm_table_partition *out);
 
 /* For the writer: load f->state after locking, change it, and commit. */

@@ -113,14 +113,14 @@ static int change_tree(change *c) {
 }
 
 /* Nodes are reserved first, so that only corruption can interrupt a change. */
-int sdm_table_insert(sdm_table_file *f, const sdm_table_entry *e) {
+int sdm_table_insert(sdm_table_file *f, const sdm_table_entry *e, const sdm_table_place *place) {
   const sdm_table_tree *tree = &f->state.tree;
-  bool was_listed = false;
+  bool was_listed = place->has_entry && sdm_table_entry_is_listed(&place->entry);
   bool has_tree = tree->order == SDM_TABLE_ORDERED || tree->height > 0;
-  if (!has_tree) return sdm_table_set_entry(f, e, &was_listed);
+  if (!has_tree || was_listed == sdm_table_entry_is_listed(e)) return sdm_table_set_entry(f, e, place);
   int rc = sdm_node_reserve(f, 2 * tree->height + 1);
-  if (rc == 0) rc = sdm_table_set_entry(f, e, &was_listed);
-  if (rc != 0 || was_listed == sdm_table_entry_is_listed(e)) return rc;
+  if (rc == 0) rc = sdm_table_set_entry(f, e, place);
+  if (rc != 0) return rc;
   return change_tree(&(change){f, sdm_table_key_of(e), .adds = !was_listed});
 }
 

@@ -23,4 +23,16 @@ static inline uint64_t sdm_table_get_varint(const uint8_t **p, const uint8_t *en
   return n;
 }
 
+/* The same where SDM_TABLE_VARINT_MAX bytes can be read. */
+static inline __attribute__((always_inline)) uint64_t sdm_table_take_varint(const uint8_t **p) {
+  uint64_t byte = *(*p)++, n = byte;
+#pragma GCC unroll 9
+  for (unsigned shift = 7; shift < 64; shift += 7) {
+    if (byte < 0x80) break;
+    byte = *(*p)++;
+    n += (byte - 1) << shift; /* The -1 clears the continuation bit. */
+  }
+  return n;
+}
+
 #endif

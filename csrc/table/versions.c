@@ -83,7 +83,9 @@ static int rebuild_entry(sdm_table_file *f, const sdm_table_entry *old,
   m.winner.others_size = m.others.size;
   m.winner.is_extended = m.count > 1 || (m.count == 1 && m.winner.value_size < 0);
   bool changes = added || m.expired > 0;
-  if (rc == 0 && changes) rc = sdm_table_insert(f, &m.winner);
+  sdm_table_place place;
+  if (rc == 0 && changes) rc = sdm_table_locate(f, m.winner.key, (size_t)m.winner.key_size, &place);
+  if (rc == 0 && changes) rc = sdm_table_insert(f, &m.winner, &place);
   if (rc == 0 && !added && changes) {
     bool is_same = m.count > 0 && m.winner.partition == old->partition;
     f->state.changes += !is_same && (old->value_size >= 0 || m.winner.value_size >= 0);
@@ -92,22 +94,22 @@ static int rebuild_entry(sdm_table_file *f, const sdm_table_entry *old,
   return rc == 0 ? changes : rc;
 }
 
-int sdm_table_add_version(sdm_table_file *f, const sdm_table_entry *version) {
-  sdm_table_entry old;
-  bool is_tombstone = version->value_size < 0;
-  int found = 0, rc;
-  if (f->header.partitions > 1) {
-    if (sdm_table_may_have_forgotten(f, &f->state, version)) return SDM_TABLE_FORGOT;
-    if ((found = sdm_table_lookup_newest(f, version->key, (size_t)version->key_size, &old)) < 0) {
-      return found;
-    }
+int sdm_table_add_version(sdm_table_file *f, const sdm_table_entry *version, const sdm_table_place *place) {
+  sdm_table_place found;
+  bool is_tombstone = version->value_size < 0, is_partitioned = f->header.partitions > 1;
+  int rc;
+  if (is_partitioned && sdm_table_may_have_forgotten(f, &f->state, version)) return SDM_TABLE_FORGOT;
+  if (!place || !sdm_table_place_is_current(f, place)) {
+    if ((rc = sdm_table_locate(f, version->key, (size_t)version->key_size, &found)) != 0) return rc;
+    place = &found;
   }
-  bool is_alone = !found || (!old.is_extended && old.partition == version->partition);
+  const sdm_table_entry *old = is_partitioned ? sdm_table_kept_at(place) : NULL;
+  bool is_alone = !old || (!old->is_extended && old->partition == version->partition);
   if (!is_alone || (is_tombstone && !is_home(f, version))) {
-    rc = rebuild_entry(f, found ? &old : NULL, version);
+    rc = rebuild_entry(f, old, version);
     return rc == 1 ? 0 : rc;
   }
-  rc = sdm_table_insert(f, version);
+  rc = sdm_table_insert(f, version, place);
   if (rc == 0 && is_tombstone && version->timestamp > f->state.forgotten_ms) {
     f->state.forgotten_ms = version->timestamp;
   }

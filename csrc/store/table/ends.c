@@ -101,5 +101,5 @@ bool sdm_table_ends_precede(sdm_table *t, sdm_topic *topic, const sdm_record *re
 void sdm_table_ends_advance(sdm_table *t, const int32_t *partitions, size_t count) {
   for (size_t i = 0; i < count; i++) t->ends.offsets[partitions[i]]++;
   t->ends.sum += count;
-  t->ends.state = t->file->state;
+  sdm_table_copy_state(&t->ends.state, &t->file->state);
 }

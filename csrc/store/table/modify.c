@@ -27,13 +27,16 @@ static bool may_lose(const sdm_table *t, const sdm_table_write *w) {
 
 static int modify_in_turn(sdm_table *t, sdm_topic *topic, sdm_table_edit *edit, int64_t now) {
   uint8_t header[SDM_DEADLINE_HEADER_MAX];
-  sdm_table_entry old;
+  sdm_table_place place;
   sdm_table_ends *ends = sdm_topic_check(topic) == 0 ? sdm_table_current_ends(t, topic, now) : NULL;
   if (!ends || edit->key_size > KEY_BYTES_MAX) return 0;
-  int found = sdm_table_lookup(t->view, edit->key, edit->key_size, &old);
-  if (found < 0 || (found && old.is_extended)) return 0;
+  if (sdm_table_locate(t->view, edit->key, edit->key_size, &place) != 0) return 0;
+  /* Another writer has changed the key meanwhile, and may not have published that yet. */
+  if (place.has_entry && place.entry.position >= ends->state.heap_used) return 0;
+  const sdm_table_entry *old = sdm_table_kept_at(&place);
+  if (old && old->is_extended) return 0;
   edit->keys = ends->state.keys;
-  if (!edit->decide(edit, found ? &old : NULL, now) || edit->deadline >= SDM_DEADLINE_MAX) return 0;
+  if (!edit->decide(edit, old, now) || edit->deadline >= SDM_DEADLINE_MAX) return 0;
   /* The append moves an offset only past new records, and those invalidate `ends` anyway. */
   sdm_table_write w = {.record = {.timestamp = now,
                                   .key = edit->key,
@@ -42,10 +45,10 @@ static int modify_in_turn(sdm_table *t, sdm_topic *topic, sdm_table_edit *edit, 
                                   .value_size = edit->value_size},
                        .since = ends->offsets,
                        .partitions = ends->count};
-  w.partition = found ? (int32_t)old.partition : sdm_topic_choose_partition(topic, &w.record);
+  w.partition = old ? (int32_t)old->partition : sdm_topic_choose_partition(topic, &w.record);
   if (w.partition >= w.partitions || may_lose(t, &w)) return 0;
   int rc = sdm_table_set_deadline(topic, &w.record, header, edit->deadline, now);
-  if (rc == 0) rc = sdm_table_put_in_turn(t, topic, &w, now, &edit->status);
+  if (rc == 0) rc = sdm_table_put_in_turn(t, topic, &w, &place, now, &edit->status);
   edit->offset = w.record.offset;
   edit->partition = w.partition;
   return rc;

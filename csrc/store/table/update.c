@@ -32,6 +32,7 @@ typedef struct update {
   const sdm_record *own; /* what the caller has just appended */
   const int32_t *own_partitions;
   size_t own_count;
+  const sdm_table_place *own_place; /* of the key of a single record, or NULL */
   uint32_t partition; /* the one that is being read */
   bool has_cut;       /* in this step */
   int64_t goal;       /* where that read ends */
@@ -189,9 +190,9 @@ static size_t own_records(const sdm_table *t, const update *u, uint32_t index,
   return count;
 }
 
-static int apply_own(sdm_table *t, uint32_t index, sdm_table_partition *p, const sdm_record *r) {
+static int apply_own(sdm_table *t, const update *u, uint32_t index, sdm_table_partition *p, const sdm_record *r) {
   p->checked++;
-  return sdm_table_apply(t, index, p, r);
+  return sdm_table_apply_at(t, index, p, r, u->own_place);
 }
 
 static int update_partition(sdm_table *t, update *u) {
@@ -202,7 +203,7 @@ static int update_partition(sdm_table *t, update *u) {
   if (rc == 0) rc = sdm_table_read_partition(t->file, u->partition, &p);
   size_t count = rc == 0 ? own_records(t, u, u->partition, &p, &own) : 0;
   for (size_t i = 0; rc == 0 && i < count && p.position < u->goal; i++) {
-    rc = apply_own(t, u->partition, &p, &own[i]);
+    rc = apply_own(t, u, u->partition, &p, &own[i]);
   }
   if (rc != 0 || sdm_table_lags_by(log, &p, 0)) return rc;
   if (u->budget <= 0) return SDM_TABLE_MORE;
@@ -264,8 +265,9 @@ static bool lacks_only_own(sdm_table *t, const update *u) {
   size_t found = 0;
   for (uint32_t i = 0; i < t->identity.partitions; i++) {
     sdm_table_partition p;
-    sdm_log *log;
-    if (sdm_topic_log(u->topic, (int32_t)i, u->now, &log) != 0) return false;
+    sdm_log *log = u->topic->logs[i];
+    bool is_open = log && !atomic_load(&log->control->deleted);
+    if (!is_open && sdm_topic_log(u->topic, (int32_t)i, u->now, &log) != 0) return false;
     if (sdm_table_read_partition(t->file, i, &p) != 0) return false;
     size_t count = own_records(t, u, i, &p, &(const sdm_record *){NULL});
     if (!sdm_table_lags_by(log, &p, (int64_t)count)) return false;
@@ -283,7 +285,7 @@ static int publish_own(sdm_table *t, const update *u) {
     if (i == 0 || u->own_partitions[i - 1] != u->own_partitions[i]) {
       rc = sdm_table_read_partition(t->file, index, &p);
     }
-    if (rc == 0) rc = apply_own(t, index, &p, &u->own[i]);
+    if (rc == 0) rc = apply_own(t, u, index, &p, &u->own[i]);
   }
   return rc == 0 ? sdm_table_publish(t, true) : rc;
 }
@@ -346,11 +348,12 @@ const sdm_table_ends *sdm_table_update_now(sdm_table *t, sdm_topic *topic, int64
   return rc == SDM_TABLE_DONE ? sdm_table_known_ends(t, topic) : NULL;
 }
 
-int sdm_table_put_in_turn(sdm_table *t, sdm_topic *topic, sdm_table_write *w, int64_t now,
+int sdm_table_put_in_turn(sdm_table *t, sdm_topic *topic, sdm_table_write *w, const sdm_table_place *place, int64_t now,
                           int *status) {
   sdm_table_progress progress = {0};
   update u = {topic, &progress, now, .own = &w->record, .own_partitions = &w->partition};
   u.own_count = 1;
+  u.own_place = place;
   int rc = sdm_table_append(topic, w, now);
   if (rc != 1) return rc;
   t->writes++;
@@ -362,7 +365,7 @@ int sdm_table_put_in_turn(sdm_table *t, sdm_topic *topic, sdm_table_write *w, in
 ** wait for the disk do not, since they share one flush. */
 int sdm_table_put(sdm_table *t, sdm_topic *topic, sdm_table_write *w, int64_t now, int *status) {
   _Atomic uint32_t *turn = w->flags & SDM_SYNC ? NULL : sdm_table_take_turn(t);
-  int rc = sdm_table_put_in_turn(t, topic, w, now, status);
+  int rc = sdm_table_put_in_turn(t, topic, w, NULL, now, status);
   if (turn) sdm_turn_leave(turn);
   return rc;
 }
