@@ -9,14 +9,10 @@
 
 /* ---- may we? ---- */
 
-int sdm_store_check(const sdm_store *s) {
+int sdm_store_reject(const sdm_store *s) {
   if (s->fork_count != sdm_fork_count()) return sdm_fail(SDM_FORKED, "the store was opened before fork; reopen it in the child process");
-  return atomic_load_explicit(&s->closed, memory_order_relaxed) ? sdm_fail(SDM_CLOSED, "the store is closed") : 0;
-}
-
-int sdm_store_check_writable(const sdm_store *s) {
-  int rc = sdm_store_check(s);
-  return rc == 0 && !s->env.writable ? sdm_fail(SDM_READONLY, "the store %s was opened read-only", s->env.root) : rc;
+  if (atomic_load(&s->closed)) return sdm_fail(SDM_CLOSED, "the store is closed");
+  return sdm_fail(SDM_READONLY, "the store %s was opened read-only", s->env.root);
 }
 
 bool sdm_store_readonly(const sdm_store *s) { return !s->env.writable; }

@@ -17,6 +17,7 @@
 #include "cleaner/throttle.h"
 #include "config/config.h"
 #include "log/log.h"
+#include "os/host.h"
 
 #define SDM_TOPICS_NAME "sediment.topics"
 #define SDM_STORE_CONTROL_NAME "sediment.control"
@@ -91,8 +92,21 @@ struct sdm_store {
   size_t log_count, log_capacity;
 };
 
-int sdm_store_check(const sdm_store *s);                   /* closed, forked */
-int sdm_store_check_writable(const sdm_store *s);
+int sdm_store_reject(const sdm_store *s); /* the error of one of the checks below */
+
+static inline bool sdm_store_is_usable(const sdm_store *s) {
+  return s->fork_count == sdm_fork_count() &&
+         !atomic_load_explicit(&s->closed, memory_order_relaxed);
+}
+
+static inline int sdm_store_check(const sdm_store *s) {
+  return sdm_store_is_usable(s) ? 0 : sdm_store_reject(s);
+}
+
+static inline int sdm_store_check_writable(const sdm_store *s) {
+  return sdm_store_is_usable(s) && s->env.writable ? 0 : sdm_store_reject(s);
+}
+
 void sdm_store_saw(sdm_store *s, int64_t now);             /* remembers the time of a call */
 int64_t sdm_store_now(sdm_store *s);                       /* for work that no caller gives a time to */
 sdm_options sdm_store_copy_options(sdm_store *s);

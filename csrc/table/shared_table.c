@@ -244,7 +244,8 @@ static bool resume_rewrite(sdm_table *t) {
 }
 
 /* Returns 0 when it has finished or postponed the rewrite, a status or an error. */
-static int rewrite(sdm_table *t) {
+__attribute__((noinline)) static int rewrite(sdm_table *t) {
+  t->file->is_settled = false;
   if (!t->full && sdm_monotonic_ms() < t->retry_ms) return 0;
   if (!has_name(t, t->file, t->path)) { /* Someone removed it. */
     atomic_store(&t->file->page->retired, 1);

@@ -108,7 +108,7 @@ int sdm_table_read_partition(sdm_table_file *f, uint32_t index, sdm_table_partit
 }
 
 /* A store that faulted went to a private page of zeros (os/mapping.h), which its neighbors show. */
-static int finish_change(sdm_table_file *f) {
+static inline int finish_change(sdm_table_file *f) {
   sdm_table_state *s = &f->state;
   atomic_thread_fence(memory_order_acq_rel);
   if (f->page->header.seed != f->header.seed) return sdm_table_file_corrupt(f);
@@ -145,6 +145,9 @@ static int reload(sdm_table_file *f) {
 
 int sdm_table_load(sdm_table_file *f) {
   if (f->corrupt) return sdm_table_file_corrupt(f);
+  bool is_unchanged = f->is_settled && sdm_table_is_latest(f, &f->state);
+  f->is_settled = false;
+  if (is_unchanged) return 0;
   int rc = is_loaded(f) ? 0 : reload(f);
   return rc < 0 ? rc : finish_change(f);
 }

@@ -112,6 +112,7 @@ typedef struct sdm_table_file { /* reference counted; for one thread at a time *
   int refs;
   bool corrupt;
   bool has_tried_to_leave;
+  bool is_settled; /* the last step ended with a commit, so `state` has no other changes */
   sdm_fs *fs;
   sdm_file *file; /* NULL once it has left the disk */
   sdm_table_page *page;

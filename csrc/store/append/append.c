@@ -98,10 +98,7 @@ __attribute__((noinline)) static bool prepare_appender(sdm_topic *t, sdm_log *l,
 }
 
 static inline bool is_current(const sdm_topic *t) {
-  const sdm_store *s = t->store;
-  return s->fork_count == sdm_fork_count() &&
-         !atomic_load_explicit(&s->closed, memory_order_relaxed) &&
-         t->generation == sdm_store_generation(s);
+  return sdm_store_is_usable(t->store) && t->generation == sdm_store_generation(t->store);
 }
 
 /* As sdm_appender_append, for a handle that is up to date. It may choose the partition even if

@@ -244,7 +244,7 @@ static int take_cut(sdm_table *t, update *u) {
 }
 
 /* The goals are in the file, so that all processes work towards the same end of the span. */
-static int finish_span(sdm_table *t, update *u) {
+__attribute__((noinline)) static int finish_span(sdm_table *t, update *u) {
   sdm_table_file *f = t->file;
   uint32_t count = t->identity.partitions;
   bool has_goals =
@@ -287,7 +287,9 @@ static int publish_own(sdm_table *t, const update *u) {
     }
     if (rc == 0) rc = apply_own(t, u, index, &p, &u->own[i]);
   }
-  return rc == 0 ? sdm_table_publish(t, true) : rc;
+  if (rc == 0) rc = sdm_table_publish(t, true);
+  if (rc == SDM_TABLE_DONE) t->file->is_settled = u->own_count > 0;
+  return rc;
 }
 
 static int update_locked(sdm_table *t, void *context) {
