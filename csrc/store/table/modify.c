@@ -25,12 +25,12 @@ static bool may_lose(const sdm_table *t, const sdm_table_write *w) {
   return w->partitions > 1 && sdm_table_may_have_forgotten(t->view, &t->ends.state, &version);
 }
 
-static int modify_in_turn(sdm_table *t, sdm_topic *topic, sdm_table_edit *edit, int64_t now) {
+static int modify_in_turn(sdm_table *t, sdm_topic *topic, sdm_table_edit *edit, uint64_t hash, int64_t now) {
   uint8_t header[SDM_DEADLINE_HEADER_MAX];
   sdm_table_place place;
   sdm_table_ends *ends = sdm_topic_check(topic) == 0 ? sdm_table_current_ends(t, topic, now) : NULL;
   if (!ends || edit->key_size > KEY_BYTES_MAX) return 0;
-  if (sdm_table_locate(t->view, edit->key, edit->key_size, &place) != 0) return 0;
+  if (sdm_table_locate_hashed(t->view, hash, edit->key, edit->key_size, &place) != 0) return 0;
   /* Another writer has changed the key meanwhile, and may not have published that yet. */
   if (place.has_entry && place.entry.position >= ends->state.heap_used) return 0;
   const sdm_table_entry *old = sdm_table_kept_at(&place);
@@ -55,9 +55,13 @@ static int modify_in_turn(sdm_table *t, sdm_topic *topic, sdm_table_edit *edit, 
 }
 
 int sdm_table_modify(sdm_table *t, sdm_topic *topic, sdm_table_edit *edit, int64_t now) {
+  const sdm_table_file *f = t->view;
+  if (!f) return 0;
+  uint64_t hash = sdm_table_hash(f, edit->key, edit->key_size);
+  __builtin_prefetch(sdm_table_home_hashed(f, hash)); /* It arrives while the ends are checked. */
   _Atomic uint32_t *turn = sdm_table_take_turn(t);
   if (!turn) return 0;
-  int rc = modify_in_turn(t, topic, edit, now);
+  int rc = modify_in_turn(t, topic, edit, hash, now);
   sdm_turn_leave(turn);
   return rc;
 }
