@@ -25,7 +25,8 @@ static uint64_t seal_slot(uint64_t index, uint64_t bits) {
 
 static uint64_t slot_position(uint64_t slot) { return slot % SDM_TABLE_SIZE_MAX - 1; }
 
-__attribute__((flatten)) static uint64_t hash_key(const sdm_table_file *f, const void *key, size_t size) {
+__attribute__((flatten)) static uint64_t hash_key(const sdm_table_file *f, const void *key,
+                                                  size_t size) {
   return sdm_hash64_on(f->key_seed, key, size);
 }
 
@@ -41,7 +42,8 @@ static uint64_t following_slot(const sdm_table_file *f, uint64_t index) {
   return index + 1 < f->header.slot_count ? index + 1 : 0;
 }
 
-__attribute__((flatten)) static uint32_t entry_checksum(const sdm_table_file *f, uint64_t position, uint64_t size) {
+__attribute__((flatten)) static uint32_t entry_checksum(const sdm_table_file *f, uint64_t position,
+                                                        uint64_t size) {
   const uint8_t *body = f->heap + position + CHECKSUM_BYTES;
   return (uint32_t)sdm_hash64_on(f->header.seed + position, body, size - CHECKSUM_BYTES);
 }

@@ -78,7 +78,8 @@ static int insert(sdm_table_file *to, const sdm_table_entry *e, uint64_t hash) {
 }
 
 /* Deletions are copied too, because the key's earlier value may have been. */
-static int copy_entry(sdm_table_file *from, sdm_table_file *to, const sdm_table_entry *e, uint64_t hash) {
+static int copy_entry(sdm_table_file *from, sdm_table_file *to, const sdm_table_entry *e,
+                      uint64_t hash) {
   const sdm_table_span *span = &from->state.span;
   int rc = follow_span(from, to, e->position);
   int is_needed = rc == 0 ? sdm_table_is_newest(from, e, hash) : rc;

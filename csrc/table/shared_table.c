@@ -402,7 +402,8 @@ int sdm_table_apply(sdm_table *t, uint32_t index, sdm_table_partition *p, const 
   return sdm_table_apply_at(t, index, p, r, NULL);
 }
 
-int sdm_table_apply_at(sdm_table *t, uint32_t index, sdm_table_partition *p, const sdm_record *r, const sdm_table_place *place) {
+int sdm_table_apply_at(sdm_table *t, uint32_t index, sdm_table_partition *p, const sdm_record *r,
+                       const sdm_table_place *place) {
   SDM_ASSERT(sdm_lock_is_held(&lock_of(t)->mutex));
   SDM_ASSERT(r->offset >= p->position && is_within_span(t, index, r->offset));
   sdm_table_entry e = {.key = r->key,

@@ -106,7 +106,8 @@ void sdm_table_set_partitioning(sdm_table *t, sdm_partitioning partitioning);
 int sdm_table_apply(sdm_table *t, uint32_t index, sdm_table_partition *p, const sdm_record *r);
 
 /* The same with the result of an earlier search for its key, or NULL. */
-int sdm_table_apply_at(sdm_table *t, uint32_t index, sdm_table_partition *p, const sdm_record *r, const sdm_table_place *place);
+int sdm_table_apply_at(sdm_table *t, uint32_t index, sdm_table_partition *p, const sdm_record *r,
+                       const sdm_table_place *place);
 uint32_t sdm_table_record_hash(const sdm_record *r);
 
 /* Call when every partition has been read: expires keys, then shows the file to readers. */

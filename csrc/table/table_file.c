@@ -68,7 +68,8 @@ int sdm_table_read_state(sdm_table_file *f, sdm_table_state *out) {
     uint64_t commit = atomic_load_explicit(&f->page->commit, memory_order_acquire);
     sdm_table_copy_state(out, &f->page->states[commit & 1]);
     atomic_thread_fence(memory_order_acquire);
-    if (commit == sdm_table_commit_word(out->sequence) && out->checksum == sdm_table_state_checksum(f, out)) {
+    if (commit == sdm_table_commit_word(out->sequence) &&
+        out->checksum == sdm_table_state_checksum(f, out)) {
       return is_plausible(&f->header, out) ? 0 : sdm_table_file_corrupt(f);
     }
     if (commit == atomic_load(&f->page->commit)) return sdm_table_file_corrupt(f);
@@ -81,7 +82,8 @@ static bool copy_partition(sdm_table_file *f, uint32_t index, sdm_table_partitio
   return out->checksum == sdm_table_partition_checksum(f, index, out);
 }
 
-__attribute__((noinline)) static int verify_partition(sdm_table_file *f, uint32_t index, sdm_table_partition *out) {
+__attribute__((noinline)) static int verify_partition(sdm_table_file *f, uint32_t index,
+                                                      sdm_table_partition *out) {
   sdm_table_state state;
   *out = UNREAD;
   if (index >= f->header.partitions || copy_partition(f, index, out)) return 0;

@@ -8,7 +8,7 @@ typedef struct change {
   sdm_table_file *file;
   sdm_table_key key;
   bool adds;
-  const sdm_node *leaf; /* to append instead, or NULL */
+  const sdm_node *leaf;                    /* to append instead, or NULL */
   uint32_t replaced[SDM_TABLE_HEIGHT_MAX]; /* by level */
 } change;
 
@@ -117,7 +117,8 @@ int sdm_table_insert(sdm_table_file *f, const sdm_table_entry *e, const sdm_tabl
   const sdm_table_tree *tree = &f->state.tree;
   bool was_listed = place->has_entry && sdm_table_entry_is_listed(&place->entry);
   bool has_tree = tree->order == SDM_TABLE_ORDERED || tree->height > 0;
-  if (!has_tree || was_listed == sdm_table_entry_is_listed(e)) return sdm_table_set_entry(f, e, place);
+  if (!has_tree || was_listed == sdm_table_entry_is_listed(e))
+    return sdm_table_set_entry(f, e, place);
   int rc = sdm_node_reserve(f, 2 * tree->height + 1);
   if (rc == 0) rc = sdm_table_set_entry(f, e, place);
   if (rc != 0) return rc;

@@ -94,11 +94,13 @@ static int rebuild_entry(sdm_table_file *f, const sdm_table_entry *old,
   return rc == 0 ? changes : rc;
 }
 
-int sdm_table_add_version(sdm_table_file *f, const sdm_table_entry *version, const sdm_table_place *place) {
+int sdm_table_add_version(sdm_table_file *f, const sdm_table_entry *version,
+                          const sdm_table_place *place) {
   sdm_table_place found;
-  bool is_tombstone = version->value_size < 0, is_partitioned = f->header.partitions > 1;
+  bool is_tombstone = version->value_size<0, is_partitioned = f->header.partitions> 1;
   int rc;
-  if (is_partitioned && sdm_table_may_have_forgotten(f, &f->state, version)) return SDM_TABLE_FORGOT;
+  if (is_partitioned && sdm_table_may_have_forgotten(f, &f->state, version))
+    return SDM_TABLE_FORGOT;
   if (!place || !sdm_table_place_is_current(f, place)) {
     if ((rc = sdm_table_locate(f, version->key, (size_t)version->key_size, &found)) != 0) return rc;
     place = &found;

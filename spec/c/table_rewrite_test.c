@@ -24,7 +24,8 @@ static const uint8_t *name_of(uint32_t key) {
 
 static sdm_table_file *create(void) {
   char path[4096];
-  sdm_table_header h = {.partitions = 1, .home = {SDM_MURMUR2, 1}, .slot_count = 2 * KEYS, .heap_limit = 16 << 20};
+  sdm_table_header h = {
+      .partitions = 1, .home = {SDM_MURMUR2, 1}, .slot_count = 2 * KEYS, .heap_limit = 16 << 20};
   sdm_table_file *f = NULL;
   snprintf(path, sizeof path, "%s/table", fixture.store->env.root);
   must(sdm_table_file_create(sdm_fs_posix(), path, &h, &f));
@@ -48,7 +49,8 @@ static void finish(sdm_table_file *f) {
 }
 
 static void put(sdm_table_file *f, uint32_t key, uint32_t value, const sdm_table_place *place) {
-  sdm_table_entry e = {name_of(key), (const uint8_t *)&value, KEY_BYTES, .value_size = value ? 4 : -1};
+  sdm_table_entry e = {name_of(key), (const uint8_t *)&value, KEY_BYTES,
+                       .value_size = value ? 4 : -1};
   CHECK(sdm_table_add_version(f, &e, place) == 0);
   must(sdm_table_commit(f));
   newest[key] = value;

@@ -25,7 +25,8 @@ static bool may_lose(const sdm_table *t, const sdm_table_write *w) {
   return w->partitions > 1 && sdm_table_may_have_forgotten(t->view, &t->ends.state, &version);
 }
 
-static int modify_in_turn(sdm_table *t, sdm_topic *topic, sdm_table_edit *edit, uint64_t hash, int64_t now) {
+static int modify_in_turn(sdm_table *t, sdm_topic *topic, sdm_table_edit *edit, uint64_t hash,
+                          int64_t now) {
   uint8_t header[SDM_DEADLINE_HEADER_MAX];
   sdm_table_place place;
   sdm_table_ends *ends = sdm_topic_check(topic) == 0 ? sdm_table_current_ends(t, topic, now) : NULL;

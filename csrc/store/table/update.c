@@ -33,9 +33,9 @@ typedef struct update {
   const int32_t *own_partitions;
   size_t own_count;
   const sdm_table_place *own_place; /* of the key of a single record, or NULL */
-  uint32_t partition; /* the one that is being read */
-  bool has_cut;       /* in this step */
-  int64_t goal;       /* where that read ends */
+  uint32_t partition;               /* the one that is being read */
+  bool has_cut;                     /* in this step */
+  int64_t goal;                     /* where that read ends */
 } update;
 
 int sdm_table_open(sdm_topic *topic, sdm_table **out) {
@@ -190,7 +190,8 @@ static size_t own_records(const sdm_table *t, const update *u, uint32_t index,
   return count;
 }
 
-static int apply_own(sdm_table *t, const update *u, uint32_t index, sdm_table_partition *p, const sdm_record *r) {
+static int apply_own(sdm_table *t, const update *u, uint32_t index, sdm_table_partition *p,
+                     const sdm_record *r) {
   p->checked++;
   return sdm_table_apply_at(t, index, p, r, u->own_place);
 }
@@ -350,8 +351,8 @@ const sdm_table_ends *sdm_table_update_now(sdm_table *t, sdm_topic *topic, int64
   return rc == SDM_TABLE_DONE ? sdm_table_known_ends(t, topic) : NULL;
 }
 
-int sdm_table_put_in_turn(sdm_table *t, sdm_topic *topic, sdm_table_write *w, const sdm_table_place *place, int64_t now,
-                          int *status) {
+int sdm_table_put_in_turn(sdm_table *t, sdm_topic *topic, sdm_table_write *w,
+                          const sdm_table_place *place, int64_t now, int *status) {
   sdm_table_progress progress = {0};
   update u = {topic, &progress, now, .own = &w->record, .own_partitions = &w->partition};
   u.own_count = 1;

@@ -29,8 +29,8 @@ const sdm_table_ends *sdm_table_update_now(sdm_table *t, sdm_topic *topic, int64
 int sdm_table_put(sdm_table *t, sdm_topic *topic, sdm_table_write *w, int64_t now, int *status);
 
 /* The same for a caller that has the turn. `place` is where it has found the key, or NULL. */
-int sdm_table_put_in_turn(sdm_table *t, sdm_topic *topic, sdm_table_write *w, const sdm_table_place *place, int64_t now,
-                          int *status);
+int sdm_table_put_in_turn(sdm_table *t, sdm_topic *topic, sdm_table_write *w,
+                          const sdm_table_place *place, int64_t now, int *status);
 
 /* Whether t->view is known to show all of the topic. It takes no lock and opens no partition. */
 bool sdm_table_shows_all(sdm_table *t, sdm_topic *topic);
