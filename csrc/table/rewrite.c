@@ -196,7 +196,7 @@ static int skip_superseded(sdm_table_file *from, sdm_table_file *to) {
   return sdm_table_oldest_position(from, &to->state.copied);
 }
 
-/* Copying the tree verifies each entry once more, which costs more than an insert if it is large. */
+/* Copying the tree verifies each entry again, which costs more than an insert if it is large. */
 static void plan_copy(const sdm_table_state *from, sdm_table_state *to) {
   enum { SMALL_ENTRY = 2048 };
   bool copies_tree =

@@ -214,7 +214,7 @@ int sdm_table_force_rewrite(sdm_table *t) {
   return cancel_rewrite(t);
 }
 
-/* Release 0.4.0 expects the seed itself. It cannot finish a partial tree, so it must start again. */
+/* Release 0.4.0 expects the seed itself. It cannot finish a partial tree, so it starts again. */
 static uint64_t rewrite_id(const sdm_table_file *next) { return next->header.seed << 1; }
 
 static int start_rewrite(sdm_table *t) {

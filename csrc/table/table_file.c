@@ -185,7 +185,7 @@ int sdm_table_commit_partition(sdm_table_file *f, uint32_t index, const sdm_tabl
 
 /* A write creates pages in large groups, for a third of the cost of faulting on each of them. */
 static int write_zeros(sdm_table_file *f, int64_t from, int64_t to) {
-  enum { GROUP = 256 << 10 };
+  enum { GROUP = SDM_TABLE_HOT_GROWTH };
   static char zeros[GROUP]; /* As a constant, it would enlarge the library's file. */
   while (from < to) {
     int64_t end = (from / GROUP + 1) * GROUP;

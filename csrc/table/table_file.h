@@ -17,7 +17,7 @@
 #define SDM_TABLE_SIZE_MAX ((uint64_t)1 << 40)
 #define SDM_TABLE_NONE UINT64_MAX
 
-enum { SDM_TABLE_HOT_GROWTH = 512 << 10 }; /* A hot file grows to multiples of this size. */
+enum { SDM_TABLE_HOT_GROWTH = 256 << 10 }; /* A hot file grows to multiples of this size. */
 
 typedef struct sdm_table_header { /* only the boot id changes (stamp.h) */
   char magic[8];
