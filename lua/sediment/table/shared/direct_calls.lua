@@ -37,37 +37,39 @@ end
 
 --- As core.table_put.
 ---@return any ...
-function calls.put(map, kv, key, value, options)
+function calls.put(map, is_kv, key, value, options)
+  if type(map) ~= "userdata" then return false end
   local ms, init = usual_options(options)
   if not ms or init or type(key) ~= "string" or type(value) ~= "string" then
-    return table_put(map, kv, key, value, options)
+    return table_put(map, is_kv, key, value, options)
   end
-  local rc = put(map, kv ~= false, key, #key, value, #value, ms, out)
+  local rc = put(map, is_kv, key, #key, value, #value, ms, out)
   if rc == 1 then
     return out.offset, out.partition, out.partitions, out.status, ms > 0 and ms or HUGE
   end
   if rc < 0 then return failure(rc) end
   if rc ~= USE_BINDING then return false end
-  return table_put(map, kv, key, value, options)
+  return table_put(map, is_kv, key, value, options)
 end
 
 --- As core.table_incr.
 ---@return any ...
-function calls.incr(map, kv, key, step, options)
+function calls.incr(map, is_kv, key, step, options)
+  if type(map) ~= "userdata" then return false end
   local ms, init = usual_options(options)
   if type(step) == "nil" then step = 1 end
   local has_numbers = type(step) == "number" and type(init or 0) == "number" and init == init
   if not (ms and has_numbers) or type(key) ~= "string" then
-    return table_incr(map, kv, key, step, options)
+    return table_incr(map, is_kv, key, step, options)
   end
-  local rc = incr(map, kv ~= false, key, #key, step, init or NO_INIT, ms, out)
+  local rc = incr(map, is_kv, key, #key, step, init or NO_INIT, ms, out)
   if rc == 1 then
     local life_ms = ms > 0 and ms or HUGE
     return out.offset, out.partition, out.partitions, out.status, init and life_ms or 0, out.sum
   end
   if rc < 0 then return failure(rc) end
   if rc ~= USE_BINDING then return false end
-  return table_incr(map, kv, key, step, options)
+  return table_incr(map, is_kv, key, step, options)
 end
 
 return calls

@@ -13,22 +13,23 @@ local short_paths = {}
 
 local DONE = steps.DONE
 
--- Looking up the receiver also checks its class, without a call of getmetatable.
-local is_enabled = setmetatable({}, { __mode = "k" })
+-- The tables that have short paths, and whether each is a kv. Looking up the receiver also checks
+-- its class, without a call of getmetatable. The C calls decline a source that is not the file.
+local enabled = setmetatable({}, { __mode = "k" })
 
 --- Call it for each table that is opened.
 ---@param tbl sediment.table.shared_fields
 function short_paths.enable(tbl)
   local has_codec = tbl.decode or tbl.encode or tbl.format
-  if tbl.direct and tbl.writable and not has_codec then is_enabled[tbl] = true end
+  if tbl.direct and tbl.writable and not has_codec then enabled[tbl] = tbl.kv ~= false end
 end
 
 local function get_before(general)
   local get = core.table_get
   return function(self, key)
-    local map = is_enabled[self] and self.map
-    if not map or self.source ~= map or self.updates_on_read then return general(self, key) end
-    local value = get(map, self.kv, key)
+    local is_kv = enabled[self]
+    if is_kv == nil or self.updates_on_read then return general(self, key) end
+    local value = get(self.source, is_kv, key)
     if value == false then return general(self, key) end
     return value
   end
@@ -37,17 +38,14 @@ end
 local function put_before(general)
   local put = calls.put
   return function(self, key, value, options)
-    local map = is_enabled[self] and self.partitions == 1 and self.map
-    if not map or self.source ~= map or append_queue[1] then
-      return general(self, key, value, options)
+    local is_kv = enabled[self]
+    if is_kv == nil or append_queue[1] then return general(self, key, value, options) end
+    local offset, p, partitions, status, life_ms = put(self.source, is_kv, key, value, options)
+    if status == DONE and partitions == 1 and life_ms <= self.longest_life_ms then
+      if not self.feed and offset >= self.returned.old_end then return offset, p end
     end
-    local offset, p, partitions, status, life_ms = put(map, self.kv, key, value, options)
     if offset == false then return general(self, key, value, options) end
-    if not offset then return nil, p, partitions end
-    if life_ms > self.longest_life_ms then retention.note_life(self, life_ms) end
-    if status == DONE and partitions == 1 and not self.feed and offset >= self.returned.old_end then
-      return offset, p
-    end
+    if offset then retention.note_life(self, life_ms) end
     return write.finish_put(self, to_key(key, "put"), value, options, offset, p, partitions, status)
   end
 end
@@ -55,11 +53,9 @@ end
 local function incr_before(general)
   local incr = calls.incr
   return function(self, key, step, options)
-    local map = is_enabled[self] and self.map
-    if not map or self.source ~= map or append_queue[1] then
-      return general(self, key, step, options)
-    end
-    local offset, p, partitions, status, life_ms, sum = incr(map, self.kv, key, step, options)
+    local is_kv = enabled[self]
+    if is_kv == nil or append_queue[1] then return general(self, key, step, options) end
+    local offset, p, partitions, status, life_ms, sum = incr(self.source, is_kv, key, step, options)
     if offset == false then return general(self, key, step, options) end
     if not offset then return nil, p, partitions end
     if life_ms > self.longest_life_ms then retention.note_life(self, life_ms) end
