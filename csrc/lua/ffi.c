@@ -28,7 +28,11 @@ static const struct {
     {"transaction_apply", (any_function *)sdml_ffi_transaction_apply},
     {"transaction_clear", (any_function *)sdml_ffi_transaction_clear},
     {"transaction_commit", (any_function *)sdml_ffi_transaction_commit},
+    {"transaction_get", (any_function *)sdml_ffi_transaction_get},
+    {"transaction_incr", (any_function *)sdml_ffi_transaction_incr},
     {"transaction_owns", (any_function *)sdml_ffi_transaction_owns},
+    {"transaction_put", (any_function *)sdml_ffi_transaction_put},
+    {"transaction_put_number", (any_function *)sdml_ffi_transaction_put_number},
     {"transaction_read", (any_function *)sdml_ffi_transaction_read},
     {"transaction_start", (any_function *)sdml_ffi_transaction_start},
 };

@@ -4,7 +4,8 @@
 #include "lua/local.h"
 
 sdml_store *sdml_store_check(lua_State *L, int arg) {
-  sdml_store *s = luaL_checkudata(L, arg, SDML_STORE);
+  sdml_store *s = sdml_object_at(L, arg, SDML_STORE);
+  if (!s) s = luaL_checkudata(L, arg, SDML_STORE);
   if (s->closed) sdml_use_after_close(L, "store");
   return s;
 }
@@ -25,7 +26,8 @@ sdml_topic *sdml_topic_self(lua_State *L, int64_t *now) {
 }
 
 sdml_topic *sdml_topic_check(lua_State *L, int arg) {
-  return sdml_topic_require_open(L, luaL_checkudata(L, arg, SDML_TOPIC));
+  sdml_topic *t = sdml_object_at(L, arg, SDML_TOPIC);
+  return sdml_topic_require_open(L, t ? t : luaL_checkudata(L, arg, SDML_TOPIC));
 }
 
 void sdml_note_watched_write(sdml_store *s, const sdm_topic *topic) {

@@ -10,24 +10,15 @@
 #include "store/transaction/transaction.h"
 #include "table/span.h"
 
-static const char CLASS[] = "sediment.transaction_buffer";
+const char SDML_TRANSACTION[] = "sediment.transaction_buffer";
 
-typedef struct sdml_transaction {
-  sdml_object object;
-  sdm_transaction *tx;
-  sdml_store *store; /* kept alive by the companion */
-} buffer;
+typedef sdml_transaction buffer;
 
 static buffer *check_buffer(lua_State *L, int arg) {
-  buffer *b = sdml_object_at(L, arg, CLASS);
-  if (!b) b = luaL_checkudata(L, arg, CLASS);
+  buffer *b = sdml_object_at(L, arg, SDML_TRANSACTION);
+  if (!b) b = luaL_checkudata(L, arg, SDML_TRANSACTION);
   if (b->store->closed || !b->tx) sdml_use_after_close(L, "store");
   return b;
-}
-
-static sdml_topic *check_topic(lua_State *L, int arg) {
-  sdml_topic *t = sdml_object_at(L, arg, SDML_TOPIC);
-  return t ? sdml_topic_require_open(L, t) : sdml_topic_check(L, arg);
 }
 
 static int push_result(lua_State *L, int rc) {
@@ -38,21 +29,21 @@ static int push_result(lua_State *L, int rc) {
 
 /* core.transaction_buffer(store) -> buffer */
 static int buffer_new(lua_State *L) {
-  buffer *b = sdml_new(L, sizeof *b, CLASS, 1);
+  buffer *b = sdml_new(L, sizeof *b, SDML_TRANSACTION, 1);
   b->store = sdml_store_check(L, 1);
   int rc = sdm_transaction_new(b->store->store, &b->tx);
   return rc < 0 ? sdml_fail(L, rc) : 1;
 }
 
 static int buffer_gc(lua_State *L) {
-  buffer *b = sdml_self(L, CLASS);
+  buffer *b = sdml_self(L, SDML_TRANSACTION);
   sdm_transaction_free(b->tx);
   b->tx = NULL;
   return 0;
 }
 
 static int buffer_clear(lua_State *L) {
-  buffer *b = sdml_self(L, CLASS);
+  buffer *b = sdml_self(L, SDML_TRANSACTION);
   if (b->tx) sdm_transaction_clear(b->tx);
   return 0;
 }
@@ -68,7 +59,7 @@ static int buffer_owns(lua_State *L) {
 /* buffer:starts(topic) -> their sum, or 0 if the table's update will report a failure */
 static int buffer_starts(lua_State *L) {
   int64_t now = sdml_last_now(check_buffer(L, 1)->store);
-  int64_t starts = sdm_transaction_starts(check_topic(L, 2)->topic, now);
+  int64_t starts = sdm_transaction_starts(sdml_topic_check(L, 2)->topic, now);
   sdml_pushint(L, starts < 0 ? 0 : starts);
   return 1;
 }
@@ -85,28 +76,9 @@ static int buffer_read_from(lua_State *L) {
     since[i] = lua_tointeger(L, -1);
     lua_pop(L, 1);
   }
-  sdm_topic *topic = check_topic(L, 2)->topic;
+  sdm_topic *topic = sdml_topic_check(L, 2)->topic;
   sdm_transaction *tx = check_buffer(L, 1)->tx;
   return push_result(L, sdm_transaction_read_from(tx, topic, since, count, starts));
-}
-
-/* It declines a table that is behind the log end, as it is at an imported open transaction. */
-static int start(const buffer *b, sdml_map *m) {
-  sdm_topic *topic = m->topic->topic;
-  int64_t now = sdml_last_now(b->store);
-  const sdm_table_ends *ends = sdm_table_update_now(m->table, topic, now);
-  int rc =
-      ends ? sdm_transaction_read_from(b->tx, topic, ends->offsets, ends->count, ends->starts) : 1;
-  return rc == 0 ? ends->count : SDML_TRANSACTION_DECLINED;
-}
-
-/* buffer:start(map) -> the number of partitions, if it has updated the table and noted its ends */
-static int buffer_start(lua_State *L) {
-  sdml_map *m = sdml_map_check(L, 2);
-  int partitions = start(check_buffer(L, 1), m);
-  if (partitions == SDML_TRANSACTION_DECLINED) return 0;
-  sdml_pushint(L, partitions);
-  return 1;
 }
 
 /* buffer:read(topic, key, except, with headers)
@@ -117,7 +89,7 @@ static int buffer_read(lua_State *L) {
   bool with_headers = lua_toboolean(L, 5);
   const char *key = luaL_checklstring(L, 3, &size);
   int32_t except = lua_toboolean(L, 4) ? (int32_t)lua_tointeger(L, 4) : SDM_ANY_PARTITION;
-  sdm_topic *topic = check_topic(L, 2)->topic;
+  sdm_topic *topic = sdml_topic_check(L, 2)->topic;
   int rc = sdm_transaction_read(check_buffer(L, 1)->tx, topic, key, size, except, &own);
   if (rc < 0) return sdml_fail(L, rc);
   lua_pushboolean(L, rc);
@@ -135,7 +107,7 @@ static int buffer_allow_expiry(lua_State *L) {
   size_t size;
   const char *key = luaL_checklstring(L, 3, &size);
   int64_t deadline = sdml_int(L, 4, 4, "deadline");
-  sdm_topic *topic = check_topic(L, 2)->topic;
+  sdm_topic *topic = sdml_topic_check(L, 2)->topic;
   sdm_transaction_allow_expiry(check_buffer(L, 1)->tx, topic, key, size, deadline);
   return 0;
 }
@@ -145,7 +117,7 @@ static int buffer_read_range(lua_State *L) {
   size_t low_size, high_size;
   const char *low = luaL_checklstring(L, 3, &low_size);
   const char *high = luaL_optlstring(L, 4, NULL, &high_size);
-  sdm_topic *topic = check_topic(L, 2)->topic;
+  sdm_topic *topic = sdml_topic_check(L, 2)->topic;
   sdm_transaction *tx = check_buffer(L, 1)->tx;
   return push_result(L, sdm_transaction_read_range(tx, topic, low, low_size, high, high_size));
 }
@@ -167,7 +139,7 @@ static int buffer_use_loan(lua_State *L) {
 static int buffer_next_write(lua_State *L) {
   sdm_record r;
   size_t index = (size_t)sdml_int(L, 3, 3, "index");
-  sdm_topic *topic = check_topic(L, 2)->topic;
+  sdm_topic *topic = sdml_topic_check(L, 2)->topic;
   bool is_found = sdm_transaction_next_write(check_buffer(L, 1)->tx, topic, &index, &r);
   sdml_pushint(L, index);
   if (!is_found) return 1;
@@ -199,7 +171,7 @@ static int transaction_add(lua_State *L) {
 **   -> 0 | nil, message, code */
 static int buffer_add_span(lua_State *L) {
   const buffer *b = check_buffer(L, 1);
-  sdm_topic *topic = check_topic(L, 2)->topic;
+  sdm_topic *topic = sdml_topic_check(L, 2)->topic;
   int32_t partition = (int32_t)luaL_checkinteger(L, 3);
   int64_t now = sdml_last_now(b->store);
   sdml_span s = sdml_span_check(L, 4);
@@ -221,7 +193,7 @@ static int buffer_cut(lua_State *L) {
 static int buffer_positions(lua_State *L) {
   const int64_t *offsets = NULL;
   lua_newtable(L);
-  sdm_topic *topic = check_topic(L, 2)->topic;
+  sdm_topic *topic = sdml_topic_check(L, 2)->topic;
   int32_t count = sdm_transaction_positions(check_buffer(L, 1)->tx, topic, &offsets);
   for (int32_t i = 0; i < count; i++) {
     sdml_pushint(L, offsets[i]);
@@ -236,10 +208,12 @@ static int buffer_is_stale(lua_State *L) {
   return push_result(L, sdm_transaction_is_stale(b->tx, sdml_last_now(b->store)));
 }
 
-/* buffer:commit(time) -> sdm_commit_status, whether a flush is due | nil, message, code */
+/* buffer:commit(store, time) -> sdm_commit_status, whether a flush is due | nil, message, code
+** Without a time it asks the store's clock, which may close the store. */
 static int buffer_commit(lua_State *L) {
   const buffer *b = check_buffer(L, 1);
-  int64_t now = lua_isnoneornil(L, 2) ? sdml_last_now(b->store) : lua_tointeger(L, 2);
+  int64_t now = lua_gettop(L) > 2 ? lua_tointeger(L, 3) : sdml_now(L, 2, sdml_store_check(L, 2));
+  if (b->store->closed) sdml_use_after_close(L, "store");
   if (b->store->watched == L) {
     sdml_note_watched_write(b->store, sdm_transaction_first_written(b->tx));
   }
@@ -255,7 +229,7 @@ static int buffer_apply(lua_State *L) {
   const sdm_record *records;
   const int32_t *partitions;
   const buffer *b = check_buffer(L, 1);
-  sdm_topic *topic = check_topic(L, 2)->topic;
+  sdm_topic *topic = sdml_topic_check(L, 2)->topic;
   size_t count = sdm_transaction_records(b->tx, topic, &records, &partitions);
   if (count == 0 || !lua_toboolean(L, 3)) {
     lua_pushboolean(L, count > 0);
@@ -263,8 +237,9 @@ static int buffer_apply(lua_State *L) {
   }
   sdml_map *m = sdml_map_check(L, 3);
   int64_t now = sdml_last_now(b->store);
-  sdml_pushint(L, sdm_table_committed(m->table, topic, records, partitions, count, now));
+  int rc = sdm_table_committed(m->table, topic, records, partitions, count, now);
   sdml_map_count_changes(m);
+  sdml_pushint(L, rc);
   return 1;
 }
 
@@ -335,11 +310,6 @@ int sdml_ffi_transaction_add_integer(const buffer *b, const sdml_topic *t, const
   return sdml_ffi_transaction_add(b, t, key, key_size, (const char *)text, size, partition);
 }
 
-int sdml_ffi_transaction_start(const buffer *b, sdml_map *m) {
-  bool is_usable = m->table && sdml_ffi_transaction_owns(b, m->topic) == 0;
-  return is_usable ? start(b, m) : SDML_TRANSACTION_DECLINED;
-}
-
 int sdml_ffi_transaction_commit(const buffer *b) {
   if (!is_plain(b) || b->store->watched) return SDML_TRANSACTION_DECLINED;
   int rc = sdm_transaction_commit(b->tx, sdml_last_now(b->store));
@@ -375,7 +345,6 @@ void sdml_add_transactions(lua_State *L) {
                                      {"owns", buffer_owns},
                                      {"starts", buffer_starts},
                                      {"read_from", buffer_read_from},
-                                     {"start", buffer_start},
                                      {"read", buffer_read},
                                      {"read_range", buffer_read_range},
                                      {"allow_expiry", buffer_allow_expiry},
@@ -391,6 +360,7 @@ void sdml_add_transactions(lua_State *L) {
                                      {NULL, NULL}};
   static const luaL_Reg meta[] = {{"__gc", buffer_gc}, {NULL, NULL}};
   sdml_functions(L, functions);
-  sdml_class(L, CLASS, methods, meta);
-  lua_pop(L, 1);
+  sdml_add_direct_transactions(L);
+  sdml_class(L, SDML_TRANSACTION, methods, meta);
+  lua_setfield(L, -2, "transaction_methods");
 }

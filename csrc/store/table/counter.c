@@ -1,6 +1,6 @@
 #include "store/table/counter.h"
 
-static bool add_step(sdm_table_edit *edit, const sdm_table_entry *old, int64_t now) {
+bool sdm_table_add_step(sdm_table_edit *edit, const sdm_table_entry *old, int64_t now) {
   sdm_table_increment *c = (sdm_table_increment *)edit;
   if (old && !sdm_table_entry_has_expired(old, now)) {
     const uint8_t *end = old->value + old->value_size;
@@ -20,6 +20,6 @@ static bool add_step(sdm_table_edit *edit, const sdm_table_entry *old, int64_t n
 
 int sdm_table_incr(sdm_table *t, sdm_topic *topic, sdm_table_increment *c, int64_t now) {
   if (!sdm_is_small_integer(c->step) || !sdm_is_small_integer(c->ttl_ms)) return 0;
-  c->edit.decide = add_step;
+  c->edit.decide = sdm_table_add_step;
   return sdm_table_modify(t, topic, &c->edit, now);
 }

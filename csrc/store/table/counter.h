@@ -16,6 +16,9 @@ typedef struct sdm_table_increment {
   uint8_t text[SDM_DECIMAL_MAX];
 } sdm_table_increment;
 
+/* The sdm_table_decide of an increment whose step and ttl are small integers. */
+bool sdm_table_add_step(sdm_table_edit *edit, const sdm_table_entry *old, int64_t now);
+
 /* Returns as sdm_table_modify. */
 int sdm_table_incr(sdm_table *t, sdm_topic *topic, sdm_table_increment *c, int64_t now);
 

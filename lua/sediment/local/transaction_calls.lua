@@ -3,23 +3,21 @@
 local compiled = require "sediment.topic.compiled"
 local core = require "sediment.core"
 
-local add = core.transaction_add
+local add, methods = core.transaction_add, core.transaction_methods
 
---- `start` returns a table's partition count if it has updated the table and noted its positions.
+--- `start`, `get`, `put` and `incr` return false to decline (csrc/lua/transaction/direct.c).
 ---@type table<string, function>
 local calls = {
   add = function(buffer, topic, key, value, p) return add(topic, key, value, nil, buffer, p) end,
-  apply = function(buffer, topic, map) return buffer:apply(topic, map) end,
-  clear = function(buffer) buffer:clear() end,
-  commit = function(buffer, store) return buffer:commit(core.now(store)) end,
-  owns = function(buffer, topic) return buffer:owns(topic) end,
-  read = function(buffer, topic, key, except) return buffer:read(topic, key, except) end,
-  start = function(buffer, map) return buffer:start(map) end,
+  apply = methods.apply, clear = methods.clear, commit = methods.commit, owns = methods.owns,
+  read = methods.read, start = core.transaction_start, get = core.transaction_get,
+  put = core.transaction_put, incr = core.transaction_incr,
 }
 calls.add_integer = calls.add
 if not compiled.ffi then return calls end
 
 local DECLINED, FLUSH_DUE, ANY_PARTITION, DONE = 1000, 100, -1, 0
+local ABSENT, NO_SUM, VALUE_BYTES = -1, -0.5, 8192
 local Topic = core.topic_metatable
 
 local function bind(name, result, parameters)
@@ -29,9 +27,17 @@ end
 local ffi_add = bind("add", "int", ", void *, const char *, int, const char *, int, int")
 local ffi_add_integer = bind("add_integer", "int", ", void *, const char *, int, int, int")
 local ffi_read = bind("read", "int", ", void *, const char *, int, int")
-local ffi_apply, ffi_start = bind("apply", "int", ", void *"), bind("start", "int", ", void *")
+local ffi_apply = bind("apply", "int", ", void *")
 local ffi_owns, ffi_commit = bind("owns", "int", ", void *"), bind("commit", "int", "")
 local ffi_clear = bind("clear", "void", "")
+local ffi_start = bind("start", "int", ", void *, bool")
+local ffi_get = bind("get", "int", ", void *, const char *, int, char *, int")
+local ffi_put = bind("put", "int", ", void *, bool, const char *, size_t, const char *, size_t")
+local ffi_put_number = bind("put_number", "int", ", void *, bool, const char *, size_t, double")
+local ffi_incr = bind("incr", "double", ", void *, bool, const char *, size_t, double, double")
+
+local Bytes, string_at, type = compiled.ffi.typeof "char[?]", compiled.ffi.string, type
+local spare -- It is taken while in use, because a finalizer may run a transaction too.
 
 ---@type table<string, function>
 local fast = {}
@@ -72,9 +78,33 @@ function fast.read(buffer, topic, key, except)
   return calls.read(buffer, topic, key, except)
 end
 
-function fast.start(buffer, map)
-  local partitions = ffi_start(buffer, map)
-  return partitions ~= DECLINED and partitions or nil
+function fast.start(buffer, map, kv)
+  local partitions = ffi_start(buffer, map, kv ~= false)
+  return partitions > 0 and partitions
+end
+
+function fast.get(buffer, map, key)
+  if type(key) ~= "string" then return false end
+  local bytes = spare or Bytes(VALUE_BYTES)
+  spare = false
+  local size = ffi_get(buffer, map, key, #key, bytes, VALUE_BYTES)
+  local value = size >= 0 and string_at(bytes, size)
+  spare = bytes
+  if size == ABSENT then return nil end
+  return value
+end
+
+function fast.put(buffer, map, kv, key, value)
+  if type(key) ~= "string" then return false end
+  local kind = type(value)
+  if kind == "number" then return ffi_put_number(buffer, map, kv ~= false, key, #key, value) > 0 end
+  if kind ~= "string" and kind ~= "nil" then return false end
+  return ffi_put(buffer, map, kv ~= false, key, #key, value, value and #value or 0) > 0
+end
+
+function fast.incr(buffer, map, kv, key, step, init)
+  local sum = ffi_incr(buffer, map, kv ~= false, key, #key, step, init)
+  return sum ~= NO_SUM and sum
 end
 
 return fast

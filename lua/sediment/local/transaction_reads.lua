@@ -48,15 +48,15 @@ end
 ---@param tbl table
 ---@return any, string?, string?
 function reads.start(self, tbl)
-  if tbl.kv then
-    local exists, message, code = kv_topic.check(tbl)
-    if not exists then return nil, message, code end
-  end
   local is_plain = tbl.map and tbl.source == tbl.map and tbl.writable and not tbl.feed
-  local partitions = is_plain and not self.view and calls.start(self.buffer, tbl.map)
+  local partitions = is_plain and not self.view and calls.start(self.buffer, tbl.map, tbl.kv)
   if partitions then
     self.tables[tbl], tbl.partitions = tbl.topic, partitions
     return true
+  end
+  if tbl.kv then
+    local exists, message, code = kv_topic.check(tbl)
+    if not exists then return nil, message, code end
   end
   if self.view == true then deadlines.now(tbl, self) end
   local since, starts, code = read_set.positions(self.buffer, tbl)

@@ -18,6 +18,7 @@ local transaction = {}
 ---@field life table of the store
 ---@field reads? table what the next attempt may want to know
 ---@field tables table its keys are the tables that need no further `enlist`
+---@field Tx? table the class of its first run's `tx`, from transaction.subclass
 ---@field signature sediment.table.signature
 ---@field enlist fun(self, method: string, given: table): table checks a table; returns it
 ---@field modify sediment.table.modify
@@ -39,6 +40,8 @@ local transaction = {}
 local Tx = { __name = "sediment.transaction" }
 Tx.__index = Tx
 
+local getmetatable, pcall, select, setmetatable, type =
+  getmetatable, pcall, select, setmetatable, type
 local unpack = rawget(table, "unpack") or rawget(_G, "unpack")
 local RETRIES, NONE = 1000, {}
 local STARVED = "other writers keep changing the transaction's keys, or they keep expiring"
@@ -53,10 +56,11 @@ local DUE_TO_READS = {
   aborted = true, conflict = true, invalid_record = true, not_found = true, too_large = true,
 }
 
+local is_class = { [Tx] = true }
 local Failure = { __tostring = function(self) return self.message end }
 
 local function attempt_of(self, method)
-  if getmetatable(self) ~= Tx then check.bad_receiver(self, Tx.__name, method, 3) end
+  if not is_class[getmetatable(self)] then check.bad_receiver(self, Tx.__name, method, 3) end
   if not self.attempt then error("use after close: the transaction has ended", 3) end
   if self.failure then error(self.failure, 0) end
   self.calls = self.calls + 1
@@ -318,37 +322,12 @@ end
 --- and whether to use the buffer's codec
 function transaction.append_span(tx, ...) transaction.call(tx, "append_span", ...) end
 
---- For a caller that ends the transaction itself, with `finish` or `abort`.
----@param attempt sediment.transaction.attempt
----@return sediment.transaction
-function transaction.open(attempt)
-  return setmetatable({ attempt = attempt, failure = false, leases = false, calls = 0 }, Tx)
-end
-
----@param tx sediment.transaction
-function transaction.abort(tx)
-  local attempt = tx.attempt
-  tx.attempt = false
-  if attempt then attempt:close(tx.calls > 0) end
-end
-
---- Returns true, false after a conflict, or nil, message, code.
----@param tx sediment.transaction
----@param sync? boolean
----@return boolean?, string?, string?, string? outcome "committed" or "unknown" despite a failure
-function transaction.finish(tx, sync)
-  local attempt, failure = tx.attempt --[[@as sediment.transaction.attempt]], tx.failure
-  tx.attempt = false
-  local done, message, code, outcome
-  if not failure then
-    done, message, code, outcome = attempt:commit(sync)
-  elseif DUE_TO_READS[failure.code] and attempt:is_stale() then
-    done = false
-  else
-    message, code = failure.message, failure.code
-  end
-  attempt:close(tx.calls > 0)
-  return done, message, code, outcome
+--- Returns a class for `tx` whose methods a backend can replace, and the general one.
+---@return table subclass, table general
+function transaction.subclass()
+  local subclass = check.copy_with(Tx, "__index")
+  subclass.__index, is_class[subclass] = subclass, true
+  return subclass, Tx
 end
 
 -- A later run need not name the task again, and its outcome counts all the same.
@@ -369,12 +348,13 @@ end
 
 local function pack(ok, ...)
   local count = select("#", ...)
-  return ok, count, count > 0 and { ... } or NONE
+  if count == 0 then return ok, 0, NONE end
+  return ok, count, { ... }
 end
 
 -- LuaJIT limits the constants of a trace, and a run with its commit has too many. A call that it
 -- cannot compile splits the trace in two, instead of leaving all of it to the interpreter.
-local split_trace = coroutine.running
+local split_trace = rawget(_G, "jit") and coroutine.running
 
 local function fail(attempt, message, code)
   if attempt and attempt.note_failure then
@@ -385,24 +365,39 @@ local function fail(attempt, message, code)
   return nil, message, code
 end
 
-local function run(begin, store, f, options, left, reads)
-  local attempt, message, code = begin(store, (options.retries or RETRIES) - left, reads)
+-- Ends a run that has raised an error or had a failure. Either may come from values that never
+-- existed together, so it counts only if they did. Returns as an attempt's `commit`.
+local function abandon(tx, attempt, ok, raised)
+  local failure = tx.failure
+  local is_error = not ok and (not failure or failure ~= raised)
+  local is_stale = (is_error or DUE_TO_READS[failure.code]) and attempt:is_stale()
+  attempt:close(tx.calls > 0)
+  if is_stale then return false end
+  if not is_error then return nil, failure.message, failure.code end
+  if tx.leases then note_outcome(tx.leases, false, raised) end
+  error(raised, 0)
+end
+
+local function run(begin, store, f, options, conflicts, reads)
+  local attempt, message, code = begin(store, conflicts, reads)
   if not attempt then return fail(nil, message, code) end
-  local tx, done, outcome = transaction.open(attempt), false, nil ---@type any, boolean?, any
+  ---@type any
+  local tx = setmetatable({ attempt = attempt, failure = false, leases = false, calls = 0 },
+    conflicts == 0 and attempt.Tx or Tx)
   local ok, count, results = pack(pcall(f, tx))
-  local _ = split_trace()
-  if ok and tx.leases then
+  if split_trace then split_trace() end
+  if tx.leases and ok then
     local is_removed, raised = pcall(remove_tasks, tx)
     if not is_removed then ok, results = false, { raised } end
   end
   reads = attempt.reads
-  if ok or tx.failure and tx.failure == results[1] then
-    done, message, code, outcome = transaction.finish(tx, options.sync)
-  else -- An error may come from values that never existed together, so it counts only if they did.
-    local is_stale = attempt:is_stale()
-    transaction.abort(tx)
-    if tx.leases and not is_stale then note_outcome(tx.leases, false, results[1]) end
-    if not is_stale then error(results[1], 0) end
+  tx.attempt = false
+  local done, outcome
+  if ok and not tx.failure then
+    done, message, code, outcome = attempt:commit(options.sync)
+    attempt:close(tx.calls > 0)
+  else
+    done, message, code = abandon(tx, attempt, ok, results[1])
   end
   if tx.leases then note_outcome(tx.leases, done or outcome == "committed", message) end
   if done and count == 0 then return true end
@@ -412,10 +407,11 @@ local function run(begin, store, f, options, left, reads)
     return nil, message, code
   end
   if done == nil then return fail(attempt, message, code) end
-  if tx.leases then note_outcome(tx.leases, false, left == 0 and STARVED or RERUN_FAILED) end
-  if left == 0 then return fail(attempt, transient.note(STARVED), "conflict") end
-  if tx.leases then return note_rerun(tx.leases, run(begin, store, f, options, left - 1, reads)) end
-  return run(begin, store, f, options, left - 1, reads)
+  local is_last = conflicts == (options.retries or RETRIES)
+  if tx.leases then note_outcome(tx.leases, false, is_last and STARVED or RERUN_FAILED) end
+  if is_last then return fail(attempt, transient.note(STARVED), "conflict") end
+  if not tx.leases then return run(begin, store, f, options, conflicts + 1, reads) end
+  return note_rerun(tx.leases, run(begin, store, f, options, conflicts + 1, reads))
 end
 
 -- The usual options are recognized without a loop, which would split LuaJIT's trace.
@@ -437,7 +433,7 @@ function transaction.method(begin)
     elseif not is_only_sync(options) then
       options = check.options("transaction", 2, options, OPTIONS)
     end
-    return run(begin, store, f, options, options.retries or RETRIES)
+    return run(begin, store, f, options, 0)
   end
 end
 
