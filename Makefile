@@ -660,7 +660,7 @@ bench-queue:  ## compare the work queue with SQLite, and with Redis and beanstal
 	@sh tools/install-deps.sh bench
 	@$(MAKE) $(PARALLEL) built
 	@mkdir -p build/bench/data
-	@eval "$$(sh tools/env.sh '$(LUAJIT)')"; LUA_PATH="$${LUA_PATH%;;};bench/?.lua;;" '$(LUAJIT)' bench/queue/init.lua
+	@eval "$$(sh tools/env.sh '$(LUAJIT)')"; LUA_PATH="$${LUA_PATH%;;};bench/?.lua;;" OTHER_LUA='$(LUA54)' '$(LUAJIT)' bench/queue/init.lua
 
 .PHONY: bench-wakeups
 bench-wakeups:  ## compare idle wake-ups, tailing delay and appends with release 0.2.0

@@ -1,16 +1,13 @@
 -- CPU time to take and acknowledge messages of 100 bytes, with that of any server and of all
 -- threads. Rounds alternate, and each runs in new processes.
 --     luajit bench/queue/init.lua [ROUNDS]
-local ffi = require "ffi" ---@type any
 local sediment = require "sediment"
 local systems = require "queue.systems"
 
-ffi.cdef "int getrusage(int who, long *usage);"
+local OTHER_LUA = os.getenv "OTHER_LUA" or "lua5.4"
 
 local function cpu_us(pid)
-  local usage = ffi.new "long[18]"
-  ffi.C.getrusage(0, usage)
-  local us = tonumber((usage[0] + usage[2]) * 1000000 + usage[1] + usage[3])
+  local us = os.clock() * 1e6
   local file = pid and assert(io.open("/proc/" .. pid .. "/schedstat"))
   return us + (file and file:read "*n" / 1000 or 0), file and file:close()
 end
@@ -28,8 +25,9 @@ local function fill(queue, count, delay)
   for _ = 1, count do queue.put(delay) end
 end
 
-local function start(...)
-  return assert(io.popen(table.concat({ arg[-1], arg[0], ... }, " ")))
+local function start(lua, ...)
+  local setup = ('eval "$(sh tools/env.sh %s)";'):format(lua)
+  return assert(io.popen(table.concat({ setup, lua, arg[0], ... }, " ")))
 end
 
 -- Each returns CPU microseconds and a count of messages.
@@ -55,7 +53,7 @@ function cases.together(directory, system, count)
   local queue, pipes, us, total = systems[system](directory), {}, 0, 0
   fill(queue, count)
   queue.close()
-  for i = 1, 4 do pipes[i] = start("worker", directory, system) end
+  for i = 1, 4 do pipes[i] = start(arg[-1], "worker", directory, system) end
   for _, pipe in ipairs(pipes) do
     local its_us, its_total = pipe:read("*n", "*n")
     us, total = us + its_us, total + its_total
@@ -98,7 +96,7 @@ local function medians(runs)
   for _ = 1, tonumber(arg[1] or "5") do
     for i, run in ipairs(runs) do
       local directory = assert(io.popen "mktemp -d build/bench/data/queue.XXXXXX"):read "*l"
-      local pipe = start(run[2], directory, table.concat(run, " ", 3))
+      local pipe = start(run.lua or arg[-1], run[2], directory, table.concat(run, " ", 3))
       local us, count = pipe:read("*n", "*n")
       pipe:close()
       os.execute("rm -rf " .. directory)
@@ -124,11 +122,13 @@ end
 local function contest(case, own_count, count, max)
   local runs = {
     { "Sediment", case, "sediment", own_count, max },
+    { "Sediment on " .. OTHER_LUA, case, "sediment", own_count, max, lua = OTHER_LUA },
     { "SQLite, synchronous=NORMAL", case, "sqlite_normal", count, max },
     { "SQLite, synchronous=OFF", case, "sqlite", count, max },
   }
   if case == "alone" and has "redis-server" then
     runs[#runs + 1] = { "Redis streams", case, "redis", count, max }
+    runs[#runs + 1] = { "Redis, no log, pipelined acks", case, "redis_fastest", count, max }
   end
   if case == "alone" and max == 1 and has "beanstalkd" then
     runs[#runs + 1] = { "beanstalkd", case, "beanstalkd", count, max }

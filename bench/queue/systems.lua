@@ -1,5 +1,4 @@
 -- The queues that bench/queue/init.lua compares. None syncs a commit.
-local ffi = require "ffi" ---@type any
 local sediment = require "sediment"
 
 local systems = {}
@@ -30,7 +29,7 @@ function systems.sediment(directory)
   }
 end
 
-ffi.cdef [[
+local SQLITE_API = [[
 int sqlite3_open_v2(const char *path, void **db, int flags, const char *vfs);
 int sqlite3_close_v2(void *db);
 int sqlite3_busy_timeout(void *db, int ms);
@@ -63,6 +62,8 @@ local STATEMENTS = {
 ---@param synchronous? string with NORMAL, only checkpoints sync
 ---@return bench.queue
 function systems.sqlite(directory, synchronous)
+  local ffi = require "ffi" ---@type any
+  ffi.cdef(SQLITE_API)
   local C, out, sql = ffi.load "libsqlite3.so.0", ffi.new "void *[1]", {}
   assert(C.sqlite3_open_v2(directory .. "/db", out, READWRITE_CREATE_NOMUTEX, nil) == 0)
   local db = out[0]
@@ -113,24 +114,31 @@ end
 
 function systems.sqlite_normal(directory) return systems.sqlite(directory, "NORMAL") end
 
--- Starts a server on a Unix socket, and returns a function that sends it a line.
+-- Starts a server in the directory, where it must listen on the Unix socket "socket". Returns the
+-- connection, a function that sends a line, and the start of a bench.queue.
 local function serve(directory, command)
-  local path = directory .. "/socket"
-  local pid = assert(io.popen(command:format(path) .. " > /dev/null 2>&1 & echo $!")):read "*n"
+  local script = ("cd %s || exit; %s > log 2>&1 & echo $!"):format(directory, command)
+  local pid = assert(io.popen(script)):read "*n"
+  local queue = { pid = pid, close = function() os.execute("kill -KILL " .. pid) end }
   local client = require("socket.unix").stream()
+  local function send(line) assert(client:send(line .. "\r\n")) end
   for _ = 1, 500 do
-    if client:connect(path) then break end
+    if client:connect(directory .. "/socket") then return client, send, queue end
     require("socket").sleep(0.01)
   end
-  local function send(line) assert(client:send(line .. "\r\n")) end
-  return client, send, { pid = pid, close = function() os.execute("kill -KILL " .. pid) end }
+  queue.close()
+  error("the server did not start: " .. assert(io.open(directory .. "/log")):read "*a")
 end
 
+local REDIS = "redis-server --port 0 --unixsocket socket --save '' --appendonly %s "
+  .. "--appendfsync no --auto-aof-rewrite-percentage 0 --slowlog-log-slower-than -1"
+
+--- By default, an acknowledgement that has returned survives a crash of the server.
 ---@param directory string
+---@param is_fastest? boolean it has no log, and sends each acknowledgement with the next take
 ---@return bench.queue
-function systems.redis(directory)
-  local client, send, queue = serve(directory, "redis-server --port 0 --unixsocket %s --save '' "
-    .. "--appendonly yes --appendfsync no --dir " .. directory)
+function systems.redis(directory, is_fastest)
+  local client, send, queue = serve(directory, REDIS:format(is_fastest and "no" or "yes"))
   local function receive()
     local kind, rest = assert(client:receive()):match "^(.)(.*)"
     assert(kind ~= "-", rest)
@@ -142,19 +150,26 @@ function systems.redis(directory)
   local function call(line) return receive(send(line)) end
   call "XGROUP CREATE work g 0 MKSTREAM"
   function queue.put() call("XADD work * body " .. BODY) end
+  local unsent_ack
   function queue.work(max)
-    local ids, stream = {}, call("XREADGROUP GROUP g w COUNT " .. max .. " STREAMS work >")[1]
+    local take = "XREADGROUP GROUP g w COUNT " .. max .. " STREAMS work >"
+    if unsent_ack then call(unsent_ack .. "\r\n" .. take) else send(take) end
+    local ids, stream = {}, receive()[1]
     for i, entry in ipairs(stream and stream[2] or {}) do ids[i] = entry[1] end
-    if ids[1] then call("XACK work g " .. table.concat(ids, " ")) end
+    local ack = ids[1] and "XACK work g " .. table.concat(ids, " ")
+    if ack and not is_fastest then call(ack) end
+    unsent_ack = is_fastest and ack
     return #ids
   end
   return queue
 end
 
+function systems.redis_fastest(directory) return systems.redis(directory, true) end
+
 ---@param directory string
 ---@return bench.queue
 function systems.beanstalkd(directory)
-  local client, send, queue = serve(directory, "beanstalkd -l unix:%s -F -b " .. directory)
+  local client, send, queue = serve(directory, "beanstalkd -l unix:socket -F -b .")
   local function call(line)
     send(line)
     return assert(client:receive())
