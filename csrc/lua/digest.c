@@ -82,6 +82,17 @@ void sdml_ffi_digest(char *text, const char *key, int key_size, const char *valu
   write_digits(text, add_buffered(0, r, true));
 }
 
+/* core.record_digest(key, value, timestamp) -> as sdml_ffi_digest */
+int sdml_record_digest(lua_State *L) {
+  char text[DIGITS];
+  size_t key_size, value_size;
+  const char *key = lua_tolstring(L, 1, &key_size), *value = lua_tolstring(L, 2, &value_size);
+  sdml_ffi_digest(text, key, key ? (int)key_size : -1, value, value ? (int)value_size : -1,
+                  (int64_t)luaL_checknumber(L, 3));
+  lua_pushlstring(L, text, DIGITS);
+  return 1;
+}
+
 /* core.digest(before, {records} or a record buffer, with_times) -> 16 hex digits. `before` is what the records in front of them gave; "" : there are none */
 int sdml_digest(lua_State *L) {
   char text[DIGITS];

@@ -182,6 +182,7 @@ void sdml_restore_table_type(lua_State *L, sdm_saved_type type); /* of the table
 /* ---- run/, bulk/: each adds its functions to the table on top ---- */
 void sdml_add_checkpoints(lua_State *L);
 void sdml_add_json_text(lua_State *L);
+int sdml_format(lua_State *L); /* core.format */
 void sdml_add_decoder(lua_State *L);
 void sdml_add_json_read(lua_State *L);
 void sdml_add_buffer(lua_State *L);
@@ -224,6 +225,7 @@ int sdml_push_losses(lua_State *L, sdml_held *held, struct sdm_losses *lost);
 
 /* ---- verify.c ---- */
 int sdml_digest(lua_State *L); /* digest.c: core.digest */
+int sdml_record_digest(lua_State *L); /* core.record_digest */
 /* Writes the 16 digits of core.digest for one record without headers, with its timestamp. */
 void sdml_ffi_digest(char *text, const char *key, int key_size, const char *value, int value_size,
                      int64_t timestamp);

@@ -96,7 +96,7 @@ return {
     yields = always },
   { "store", "consumer", cost = "short", call = later(consumer, "open"), opens_topics = true,
     raises = true },
-  { "store", "transaction", cost = "wait", call = later(transaction),
+  { "store", "transaction", cost = "wait", call = later(transaction, "method"),
     only_if = syncs("transaction", 2), runs_function = true },
   { "store", "job", cost = "short", call = later(hosted, "open_local"), opens_topics = true,
     yields = always, takes_handle = true },

@@ -40,23 +40,34 @@ local function is_of_request(attempt)
   return not attempt.request_of or attempt.request_of() == attempt.request
 end
 
+--- Call it instead of `enter` for an attempt whose function never polls.
+---@param life table
+function claims.pass(life)
+  if life.strays then strays.disown(life.strays[running()], running()) end
+end
+
 --- Makes the attempt that of the running coroutine. While any is open, `life.run` is a number that
 --- changes with each new one.
 ---@param life table
 ---@param attempt any
 ---@param scheduler? sediment.scheduler
 function claims.enter(life, attempt, scheduler)
-  local thread, request_of = running(), scheduler and scheduler.host.request
   if not life.attempts then
     life.attempts, life.runs, life.open_runs = setmetatable({}, WEAK), 0, 0
   end
-  local outer, serial = life.attempts[thread], life.runs + 1
-  life.attempts[thread], life.runs, life.run = attempt, serial, serial
+  local thread, attempts, serial = running(), life.attempts, life.runs + 1
+  local outer, request_of = attempts[thread], scheduler and scheduler.host.request or false
+  attempts[thread] = attempt
+  life.runs = serial
+  life.run = serial
   life.open_runs = life.open_runs + 1
-  if life.strays then strays.disown(life.strays[thread], thread) end
-  attempt.thread, attempt.serial, attempt.fiber = thread, serial, fiber_id()
+  if life.strays then claims.pass(life) end
+  attempt.thread = thread
+  attempt.serial = serial
+  attempt.fiber = fiber_id()
   attempt.outer = outer and is_of_request(outer) and outer or false
-  attempt.request_of, attempt.request = request_of or false, request_of and request_of() or false
+  attempt.request_of = request_of
+  attempt.request = request_of and request_of() or false
 end
 
 ---@param life table

@@ -31,7 +31,7 @@ end
 function disk.limit_commit(output)
   local store = output.outbox.store
   if not output.outbox.is_local or core.life(store).closed then return end
-  output.full = math.min(output.full, space.commit_bytes(store))
+  output.full = math.min(output.full, space.commit_bytes((core.disk_room(store))))
 end
 
 --- Compacts the tables whose logs take much of the free space.

@@ -62,9 +62,9 @@ function space.limit(store, tbl, most)
 end
 
 --- How many bytes one commit should write at most.
----@param store any
+---@param room number from core.disk_room
 ---@return number
-function space.commit_bytes(store) return core.disk_room(store) / (2 * ROOM_PARTS) end
+function space.commit_bytes(room) return room / (2 * ROOM_PARTS) end
 
 -- ---- borrowing ----
 

@@ -20,6 +20,7 @@ local usage = require "sediment.base.usage"
 local Queue = { __name = "sediment.queue" }
 Queue.__index = Queue
 
+local ONE_RECORD = { max = 1, takes_suspect = true }
 local NO_REASON = "no reason was given"
 local IN_BACKGROUND = "timeout_ms: under a scheduler, work runs until the queue is closed"
 
@@ -29,7 +30,7 @@ end
 
 -- The tasks of `work` can still be finished after the close.
 local function check_open(self, method, is_finishing)
-  check.receiver(self, Queue, method, 3)
+  if getmetatable(self) ~= Queue then check.receiver(self, Queue, method, 3) end
   if self.life.closed then error("use after close: the store is closed", 3) end
   if self.closed and not (is_finishing and next(self.works)) then
     error("use after close: the queue is closed", 3)
@@ -53,7 +54,8 @@ function Queue:take(given)
   check_open(self, "take")
   local max, timeout_ms = options.take(given)
   if timeout_ms > 0 then self.state.scheduler:mode("take", "wait", 2) end
-  return take.task(self.state, self.options, { max = max, takes_suspect = true }, timeout_ms, self)
+  local request = max == 1 and ONE_RECORD or { max = max, takes_suspect = true }
+  return take.task(self.state, self.options, request, timeout_ms, self)
 end
 
 --- Finishes a task.

@@ -28,15 +28,13 @@ local LONGEST_BACKOFF_MS, JITTER = 3600 * 1000, 0.2
 ---@field has_seen_fence? boolean the program's `extend` has returned `fenced`
 ---@field next_token? string of a renewal that may have committed in another coroutine
 ---@field attempts integer what the task has used, if it fails
----@field partition integer of its first record
----@field offset integer
 ---@field kind string
 ---@field is_suspect boolean
 ---@field is_finished boolean by this worker
 ---@field failure? string why the worker's own attempt to finish it has failed
 ---@field has_transient_failure? boolean the function of `work` has failed, but may yet succeed
 ---@field handed_over? string its value, once other workers may take it
-local Lease = { __name = "sediment.lease" }
+local Lease = { __name = "sediment.lease", kind = layout.LEASED, is_suspect = false }
 Lease.__index = Lease
 
 -- A task that was handed over is finished by whichever worker completes it first. Otherwise a slow
@@ -83,18 +81,23 @@ function Lease:attach()
   return not self.state.table.closed
 end
 
+---@return integer partition, integer offset of its first record
+function Lease:position() return layout.first_position(self.text) end
+
 Lease.FENCED = FENCED
 
 ---@param state sediment.queue.state
 ---@param claim sediment.queue.claim
 ---@return sediment.task
 function lease.new_task(state, claim)
+  -- A ninth field would double the size of the table, so the class has the usual values.
   local own = setmetatable({
     state = state, options = claim.options, token = claim.token, attempts = claim.attempt,
-    partition = claim.records[1].partition, offset = claim.records[1].offset,
-    kind = claim.kind, is_suspect = claim.is_suspect, is_finished = false, text = claim.text,
-    dead_letters = claim.dead_letters, granted_ms = claim.now,
+    is_finished = false, text = claim.text, dead_letters = claim.dead_letters,
+    granted_ms = claim.now,
   }, Lease)
+  if claim.kind ~= Lease.kind then own.kind = claim.kind end
+  if claim.is_suspect then own.is_suspect = true end
   local records = claim.records
   return { records = records, attempt = claim.attempt, deadline = claim.deadline, lease = own }
 end
@@ -150,12 +153,14 @@ local function give_back(edit, own, delay_ms)
   local text = remove(edit, own)
   local due = edit.now + (delay_ms or backoff_ms(own.options.backoff_ms, own.attempts))
   if own.state.has_expiry then due = math.min(due, expiry_of(own.state, text)) end
-  edit:put_task(due, own.attempts, layout.WAITING, own.offset, text, delay_ms and true)
+  local _, offset = own:position()
+  edit:put_task(due, own.attempts, layout.WAITING, offset, text, delay_ms and true)
 end
 
 local function renew(edit, own, ms)
   local deadline, text = edit.now + ms, remove(edit, own)
-  own.next_token = edit:put_task(deadline, own.attempts, own.kind, own.offset, text)
+  local _, offset = own:position()
+  own.next_token = edit:put_task(deadline, own.attempts, own.kind, offset, text)
   if own.kind == layout.HANDED_OVER then own.handed_over = text end
   return { token = own.next_token, deadline = deadline }
 end

@@ -44,6 +44,7 @@ end
 -- math.huge stands for no limit.
 local function count(method, argument, name, value, default)
   if value == nil then return default end
+  if value == 1 then return 1 end
   local is_count = check.whole(value) and value >= 1
   if is_count or value == math.huge then return math.floor(math.min(value, 2 ^ 31)) end
   usage.reject(method, argument, ("%s: an integer of 1 or more expected, got %s"):format(name,
@@ -101,6 +102,7 @@ end
 ---@param given any
 ---@return integer max, number timeout_ms
 function options.take(given)
+  if given == nil then return 1, 0 end
   -- The usual options are recognized without a loop, which would end LuaJIT's trace.
   if type(given) == "table" and next(given) == "max" and next(given, "max") == nil then
     return count("take", 1, "max", given.max), 0

@@ -28,6 +28,10 @@ function compiled.bind(name, result, parameters)
   return compiled.ffi.cast(("%s (**)(%s)"):format(result, parameters), core.addresses[name])[0]
 end
 
+--- The faster string.format for %s, %x, %d and %0Nd. LuaJIT compiles its own.
+---@type fun(pattern: string, ...: string|number): string
+compiled.format = jit and string.format or core.format
+
 local DECLINED = -0.5
 
 local function new_append()

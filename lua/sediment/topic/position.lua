@@ -38,8 +38,12 @@ local MOST_FINGERPRINTS = 5 -- The first record, the last one, and three between
 ---| "missed" # a tombstone after the position may have been removed
 
 local NONE = {}
+local format = compiled.format
 
-local function digest_of(record) return core.digest("", { record }, true) end
+local function digest_of(record)
+  if record.headers then return core.digest("", { record }, true) end
+  return core.record_digest(record.key, record.value, record.timestamp)
+end
 
 -- A queue takes a digest with each task, and an ordinary call would end LuaJIT's trace.
 local function compiled_digest()
@@ -91,22 +95,19 @@ end
 
 -- ---- the encoding ----
 
--- A queue saves one fingerprint with each task, and a loop would split LuaJIT's trace.
-local function encode_fingerprints(list)
-  if not list[1] then return "" end
-  local text = ("%d:%s"):format(list[1].offset, list[1].digest)
-  if not list[2] then return text end
-  for i = 2, #list do text = ("%s,%d:%s"):format(text, list[i].offset, list[i].digest) end
-  return text
-end
-
 --- Returns a word without spaces: OFFSET/TOPIC_ID/FLOOR/OFFSET:DIGEST,...
 ---@param at sediment.position
+---@param suffix? string follows the word, which saves the caller a string
 ---@return string
-function position.encode(at)
-  local floor = at.floor and ("%d"):format(at.floor) or ""
-  local fingerprints = encode_fingerprints(at.fingerprints or NONE)
-  return (("%d/%s/%s/%s"):format(at.offset, at.topic_id or "", floor, fingerprints))
+function position.encode(at, suffix)
+  local id, floor = at.topic_id or "", at.floor and format("%d", at.floor) or ""
+  local list = at.fingerprints or NONE
+  local first, rest = list[1], suffix or ""
+  if not first then return (format("%d/%s/%s/%s", at.offset, id, floor, rest)) end
+  if list[2] then -- A queue saves one with each task, and a loop would split LuaJIT's trace.
+    for i = #list, 2, -1 do rest = format(",%d:%s%s", list[i].offset, list[i].digest, rest) end
+  end
+  return (format("%d/%s/%s/%d:%s%s", at.offset, id, floor, first.offset, first.digest, rest))
 end
 
 --- Parses OFFSET:DIGEST,..., which earlier releases also saved on its own.

@@ -379,11 +379,15 @@ local function abandon(tx, attempt, ok, raised)
 end
 
 local function run(begin, store, f, options, conflicts, reads)
-  local attempt, message, code = begin(store, conflicts, reads)
+  local attempt, message, code = begin(store, conflicts, reads, options.never_polls)
   if not attempt then return fail(nil, message, code) end
-  ---@type any
-  local tx = setmetatable({ attempt = attempt, failure = false, leases = false, calls = 0 },
-    conflicts == 0 and attempt.Tx or Tx)
+  local tx = conflicts == 0 and options.tx ---@type any
+  if tx then
+    tx.attempt, tx.failure, tx.calls = attempt, false, 0
+  else
+    tx = { attempt = attempt, failure = false, leases = false, calls = 0 }
+    setmetatable(tx, conflicts == 0 and attempt.Tx or Tx)
+  end
   local ok, count, results = pack(pcall(f, tx))
   if split_trace then split_trace() end
   if tx.leases and ok then
@@ -413,6 +417,11 @@ local function run(begin, store, f, options, conflicts, reads)
   if not tx.leases then return run(begin, store, f, options, conflicts + 1, reads) end
   return note_rerun(tx.leases, run(begin, store, f, options, conflicts + 1, reads))
 end
+
+--- store:transaction without its checks, for the library's own functions. `conflicts` is 0.
+--- Two more options are `never_polls`, and `tx`: that of an earlier first run, to use again.
+---@type fun(begin: function, store: any, f: function, options: table, conflicts: integer): ...
+transaction.run = run
 
 -- The usual options are recognized without a loop, which would split LuaJIT's trace.
 local function is_only_sync(options)

@@ -14,11 +14,10 @@ local STALL_MS = 1000 -- Nothing announces free space.
 local SHORT = "the disk is full, so no new record is taken until the pending tasks are finished"
 
 -- Tasks could not be finished if their copies left no room to move and compact them.
-local function is_short(state)
-  local room, is_full = core.disk_room(state.store)
-  if not is_full then return false end
+local function is_short(state, room, is_full)
+  if not is_full then return false, 0 end
   local clean, closed, active = core.measure_topic(state.table.topic)
-  if not clean then return false end
+  if not clean then return false, 0 end
   return room < 2 * (clean + closed + active), closed + active
 end
 
@@ -27,15 +26,17 @@ end
 function disk.check(state)
   state.until_measure = CHECK_BYTES
   if state:is_closed() then return end
-  local was_short, dirty = is_short(state)
-  if was_short and state.is_stalled and dirty >= LEAST_SUPERSEDED then
+  local was_short, dirty = false, 0
+  if state.is_stalled then was_short, dirty = is_short(state, core.disk_room(state.store)) end
+  if was_short and dirty >= LEAST_SUPERSEDED then
     space.shrink(state.table)
   else
     space.limit(state.store, state.table, MOST_SUPERSEDED)
   end
   if state:is_closed() then return end
-  state.is_short, state.is_stalled = is_short(state), false
-  state.most_bytes = math.min(layout.TASK_BYTES, space.commit_bytes(state.store))
+  local room, is_full = core.disk_room(state.store)
+  state.is_short, state.is_stalled = is_short(state, room, is_full), false
+  state.most_bytes = math.min(layout.TASK_BYTES, space.commit_bytes(room))
   state.until_measure = math.min(CHECK_BYTES, state.most_bytes)
 end
 

@@ -1,13 +1,19 @@
 -- One transaction on a queue's state. Every move of a record is one, so a record is always in one
 -- place: at or after the cursor, in one task, or finished.
+local begin = require("sediment.local.transaction").begin
 local check = require "sediment.base.check"
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
 local layout = require "sediment.queue.state.layout"
 local range = require "sediment.table.shared.range"
+local run = require("sediment.transaction").run
 local transient = require "sediment.base.transient"
 
 local KEY_BYTES = 200 -- A task also writes its key twice, and a cursor.
+
+-- LuaJIT discards a trace that begins inside pcall and returns from it. A call that it cannot
+-- compile ends the trace before that.
+local end_trace = rawget(_G, "jit") and coroutine.running
 
 ---@class sediment.queue.edit
 ---@field state sediment.queue.state
@@ -161,13 +167,16 @@ end
 -- A state reuses its edit, since LuaJIT cannot compile the creation of a closure.
 local function new_edit(state)
   local edit = setmetatable({ state = state, table = state.table }, Edit) ---@type any
+  edit.options = { never_polls = true }
   function edit.body(tx)
-    if edit.tx then state:back_off() end
+    if edit.tx then state:back_off() else edit.options.tx = tx end
     edit.tx, edit.now, edit.bytes = tx, core.now(state.store), 0
     edit.counts, edit.has_own_counts, edit.warnings = false, false, false
     edit.result = edit.f(edit, edit.a, edit.b) or false
-    if not edit.has_own_counts then return end
-    tx:put(edit.table, layout.COUNTS, layout.encode_counts(edit.counts))
+    if edit.has_own_counts then
+      tx:put(edit.table, layout.COUNTS, layout.encode_counts(edit.counts))
+    end
+    if end_trace then end_trace() end
   end
   return edit
 end
@@ -187,7 +196,8 @@ end
 function Edit.try(state, f, a, b)
   local edit = state.spare_edit or new_edit(state)
   state.spare_edit, edit.tx, edit.f, edit.a, edit.b = false, false, f, a or false, b or false
-  local ok, done, message, code, outcome = pcall(state.transaction, state.store, edit.body)
+  local ok, done, message, code, outcome =
+    pcall(run, begin, state.store, edit.body, edit.options, 0)
   local result, warnings = edit.result, edit.warnings
   state.spare_edit, edit.result, edit.a, edit.b = edit, false, false, false
   if not ok then return failure_of(state, done) end

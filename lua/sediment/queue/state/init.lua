@@ -7,7 +7,6 @@ local core = require "sediment.core"
 local errors = require "sediment.base.errors"
 local layout = require "sediment.queue.state.layout"
 local open_table = require "sediment.local.table"
-local transaction = require "sediment.local.transaction"
 
 local must = errors.must
 
@@ -18,7 +17,6 @@ local BACK_OFF_MS, REPEAT_MS = 1, 60000
 ---@field store any
 ---@field life table
 ---@field scheduler sediment.scheduler
----@field transaction function
 ---@field topic_name string
 ---@field group string
 ---@field name string of its own topic
@@ -64,7 +62,7 @@ function State.open(store, topic, group, scheduler)
   local own = must(open_table(store, name, { shared = true, ordered = true }, scheduler))
   rawset(own, "is_queue", true)
   return setmetatable({
-    store = store, life = life, scheduler = Scheduler.of(life), transaction = transaction,
+    store = store, life = life, scheduler = Scheduler.of(life),
     topic_name = topic, group = group, name = name, readers = {}, rotation = 0, users = 0,
     table = own, nonce = core.random_id():sub(1, 10), serial = 0, committed_ms = -math.huge,
     full_ms = -math.huge, warned_ms = 0, until_measure = 0,
@@ -142,34 +140,33 @@ local function open_topic(self)
   self.topic, self.config_version, self.unmarked_index = false, nil, nil
   local topic = must(self.store:topic(self.topic_name))
   self.topic, self.id = topic, bytes.hex(core.topic_id(topic))
-  return must(topic:partitions())
 end
 
-local function count_partitions(self)
-  if not self.topic then return open_topic(self) end
-  local count, message, code = self.topic:partitions()
-  if code == "unknown_topic" then return open_topic(self) end
-  return must(count, message, code)
+local function read_version(self)
+  if not self.topic then open_topic(self) end
+  local version, message, code = core.config_version(self.topic)
+  if code ~= "unknown_topic" then return must(version, message, code) end
+  open_topic(self)
+  return must(core.config_version(self.topic))
 end
 
 --- Whether `refresh` has nothing to do.
 ---@return boolean
 function State:is_current()
-  local topic = self.topic
-  if not topic or topic:partitions() ~= #self.readers then return false end
-  return core.config_version(topic) == self.config_version
+  local version = self.config_version
+  return version ~= nil and core.config_version(self.topic) == version
 end
 
 --- Follows a topic that was recreated, has gained partitions or has other configs. Returns whether
 --- the configs may have changed.
 ---@return boolean
 function State:refresh()
-  local count = count_partitions(self)
+  -- The version also changes when partitions are added, so it is read before their number.
+  local version = read_version(self)
   local topic = self.topic --[[@as sediment.topic]]
-  for p = #self.readers, count - 1 do
+  for p = #self.readers, must(topic:partitions()) - 1 do
     self.readers[p + 1] = Reader.new(topic, self.topic_name, p)
   end
-  local version = core.config_version(topic)
   if version == self.config_version then return false end
   self.config = must(topic:config())
   self.has_expiry, self.config_version = self.config["key.expiry"], version

@@ -1,4 +1,5 @@
 -- The keys and values of a queue's state, which docs/format.md specifies.
+local compiled = require "sediment.topic.compiled"
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
 local last_header = require "sediment.metadata.last_header"
@@ -23,7 +24,7 @@ local COUNTS = { "others", "delayed", "deadlines", "dead_letters", "expired", "l
 -- Release 0.4.0 drops these, and they are then 0. See clock.lua and admin/pending_estimate.lua.
 local LATER_COUNTS = { "latest_ms", "before_gap_ms", "gap_until_ms", "max_pending", "max" }
 local CURSOR = position.PATTERN .. " (%-?%d+) ?(%d*)"
-local concat, format, sub = table.concat, string.format, string.sub
+local concat, format, sub = table.concat, compiled.format, string.sub
 
 local function require_that(condition)
   if not condition then errors.fail("corrupt", UNREADABLE) end
@@ -118,13 +119,18 @@ end
 ---@param last? table the last record before the offset
 function layout.move_cursor(cursor, offset, last)
   cursor.offset, cursor.digest = offset, nil
-  cursor.fingerprints[1] = last and position.fingerprint(last)
+  local fingerprint = cursor.fingerprints[1]
+  if last and fingerprint then
+    fingerprint.offset, fingerprint.digest = last.offset, position.digest(last)
+  else
+    cursor.fingerprints[1] = last and position.fingerprint(last)
+  end
 end
 
 ---@param cursor sediment.queue.cursor
 ---@return string
 function layout.encode_cursor(cursor)
-  local text = format("%s %d", position.encode(cursor), cursor.cleaned)
+  local text = position.encode(cursor, format(" %d", cursor.cleaned))
   if not cursor.doubt or cursor.doubt <= cursor.offset then return text end
   return (format("%s %d", text, cursor.doubt))
 end
@@ -197,6 +203,11 @@ end
 
 -- ---- tasks ----
 
+local function clamp(due)
+  if due > layout.LAST_MS then return layout.LAST_MS end
+  return due > 0 and due or 0
+end
+
 ---@param prefix string
 ---@param due number
 ---@param offset integer of the first record, which orders the tasks of one millisecond
@@ -206,7 +217,7 @@ end
 ---@param serial integer
 ---@return string
 function layout.task_key(prefix, due, offset, attempts, kind, nonce, serial)
-  due = math.max(0, math.min(due, layout.LAST_MS))
+  due = clamp(due)
   return (format("%s%013d.%013d.%s%x.%d%s", prefix, due, offset, nonce, serial, attempts, kind))
 end
 
@@ -226,8 +237,7 @@ end
 ---@param due number
 ---@return string
 function layout.with_due(key, due)
-  due = math.max(0, math.min(due, layout.LAST_MS))
-  return format("%s%013d", sub(key, 1, 1), due) .. layout.rest_of(key)
+  return format("%s%013d", sub(key, 1, 1), clamp(due)) .. layout.rest_of(key)
 end
 
 --- What follows the time in a key. No other task has had it.
@@ -256,7 +266,7 @@ function layout.restarted(key, granted_ms, due, now)
   if length < 0 or now + length >= granted_ms then return key end
   key = layout.with_due(key, now + length)
   if layout.first_times(key) then return key end
-  return (key:gsub("!?(%.%d+%a)$", format("!%d-%d%%1", granted_ms, due)))
+  return (key:gsub("!?(%.%d+%a)$", format("!%d-%d", granted_ms, due) .. "%1"))
 end
 
 --- When a restarted delay was first granted, and when it was then due.
@@ -290,8 +300,9 @@ end
 ---@param now integer
 ---@return integer
 function layout.ready_ms(record, now)
-  local timestamp = record.timestamp
-  return (math.max(layout.delay_of(record) or 0, timestamp >= 0 and timestamp or now))
+  local timestamp, due = record.timestamp, record.headers and layout.delay_of(record) or 0
+  if timestamp < 0 then timestamp = now end
+  return timestamp > due and timestamp or due
 end
 
 local function size_of(value) return value and #value or -1 end
@@ -304,10 +315,13 @@ local function encode_headers(headers)
   return (concat(parts))
 end
 
-local function encode_sizes(record)
+local HEAD, SIZES = "1 %d ", "%d %d %d %d %d %d "
+local HEAD_SIZES = HEAD .. SIZES
+
+local function sizes_of(record)
   local key, value, headers = record.key, record.value, record.headers
-  return (format("%d %d %d %d %d %d ", record.partition, record.offset, record.timestamp,
-    size_of(key), size_of(value), headers and #headers or 0))
+  return record.partition, record.offset, record.timestamp, key and #key or -1,
+    value and #value or -1, headers and #headers or 0
 end
 
 --- A task's value, which has a copy of its records.
@@ -318,18 +332,18 @@ function layout.encode_task(records, now)
   local first = records[1]
   local since = layout.ready_ms(first, now)
   if not (records[2] or first.headers) then
-    return format("1 %d ", since) .. encode_sizes(first) .. (first.key or "") .. (first.value or "")
+    return format(HEAD_SIZES, since, sizes_of(first)) .. (first.key or "") .. (first.value or "")
   end
   local parts, n = core.new_list(3 * #records + 1), 1
   parts[1] = ""
   for i = 1, #records do
     local record = records[i]
-    parts[n + 1], parts[n + 2] = encode_sizes(record), record.key or ""
+    parts[n + 1], parts[n + 2] = format(SIZES, sizes_of(record)), record.key or ""
     parts[n + 3], n = record.value or "", n + 3
     if record.headers then parts[n + 1], n = encode_headers(record.headers), n + 1 end
     since = math.min(since, layout.ready_ms(record, now))
   end
-  parts[1] = format("1 %d ", since)
+  parts[1] = format(HEAD, since)
   return (concat(parts))
 end
 
@@ -340,6 +354,14 @@ function layout.task_head(text)
   local since, at = text:match "^1 (%d+) ()"
   require_that(since)
   return tonumber(since) --[[@as integer]], at
+end
+
+---@param text string a task's value
+---@return integer partition, integer offset of its first record
+function layout.first_position(text)
+  local p, offset = text:match("^(%d+) (%d+) ", (select(2, layout.task_head(text))))
+  require_that(p)
+  return tonumber(p) --[[@as integer]], tonumber(offset) --[[@as integer]]
 end
 
 local function slice(text, at, size)

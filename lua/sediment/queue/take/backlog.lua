@@ -94,17 +94,23 @@ end
 
 -- Returns false if the record must wait for the next transaction.
 local function offer(edit, claim, record, doubt)
-  if is_unmarked_tombstone(record) and old_expiries.must_read_more(edit.state, record) then
+  local value, headers = record.value, record.headers
+  local may_be_old_expiry = not value and is_unmarked_tombstone(record)
+  if may_be_old_expiry and old_expiries.must_read_more(edit.state, record) then
     claim.awaits_old_expiries = true
     return false
   end
-  local size = record_size(record.key, record.value, record.headers)
+  local size = record_size(record.key, value, headers)
   if not edit:admits(size) then return false end
-  if record.value and record.headers then old_expiries.note_value(edit, record) end
-  if is_expiry(edit, record, doubt) or edit:drops_expired(record) then return true end
+  if not value and is_expiry(edit, record, doubt) then return true end
 
-  if record.headers then warn_of_renewal(edit, record) end
-  local due = layout.delay_of(record)
+  local due
+  if headers then
+    if value then old_expiries.note_value(edit, record) end
+    if edit:drops_expired(record) then return true end
+    warn_of_renewal(edit, record)
+    due = layout.delay_of(record)
+  end
   if size > dead_letters.RECORD_MAX then
     dead_letters.add_oversize(edit, claim.options.dead_letter, record, size)
   elseif due and due > edit.now then
@@ -180,10 +186,11 @@ function backlog.take(edit, claim, reader)
   local reset = after_reset(edit, reader, cursor, start, log_end)
   if reset then cursor, is_new = reset, true end
 
-  local from = math.max(start, cursor.offset)
-  if from > cursor.offset then
-    lose(edit, reader, cursor.offset, from - cursor.offset,
+  local from = cursor.offset
+  if start > from then
+    lose(edit, reader, from, start - from,
       "retention, delete_records or a power failure has removed them")
+    from = start
   end
   reader:seek(from, cleaned)
   local offset, last, doubt = read(edit, claim, reader, cursor, from, cleaned)

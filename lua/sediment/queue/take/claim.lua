@@ -3,9 +3,11 @@
 local backlog = require "sediment.queue.take.backlog"
 local dead_letters = require "sediment.queue.dead_letters"
 local layout = require "sediment.queue.state.layout"
+local range = require "sediment.table.shared.range"
 local suspects = require "sediment.queue.suspects"
 
 local LEASE_EXPIRED = "the lease of attempt %d expired; its worker has crashed or was too slow"
+local HUGE = math.huge
 local ENTRY_BYTES = 100 -- Each entry also costs its key.
 
 ---@class sediment.queue.claim
@@ -121,17 +123,17 @@ local function take_entry(edit, claim, request, key, due, text)
 end
 
 local function take_due(edit, claim, request, prefix)
-  local due = layout.due_of(prefix, (edit.table:ceiling(prefix))) or math.huge
+  local due = layout.due_of(prefix, (range.nearest(edit.table, prefix, false))) or HUGE
   if due <= edit.now then
     local next_key = edit:keys(prefix)
     repeat
       local key = next_key()
-      due = layout.due_of(prefix, key) or math.huge
+      due = layout.due_of(prefix, key) or HUGE
       local text = due <= edit.now and edit.tx:get(edit.table, key)
       if text and not take_entry(edit, claim, request, key, due, text) then return end
     until due > edit.now
   end
-  claim.due = math.min(claim.due, due)
+  if due < claim.due then claim.due = due end
 end
 
 -- While a destination is down, this keeps the backlog from using up its attempts.
@@ -171,8 +173,9 @@ end
 local function new_claim(edit, options, request)
   local claim = edit.state.spare_claim or {}
   edit.state.spare_claim = false
-  claim.options, claim.now, claim.max, claim.records = options, edit.now, request.max, {}
-  claim.attempt, claim.kind, claim.due = 1, layout.LEASED, math.huge
+  claim.options, claim.now, claim.max = options, edit.now, request.max
+  claim.records = { nil } -- The first record then needs no resize.
+  claim.attempt, claim.kind, claim.due = 1, layout.LEASED, HUGE
   claim.token, claim.message, claim.code = false, false, false
   claim.is_full, claim.is_blocked, claim.has_more = false, false, false
   claim.is_suspect, claim.has_suspect, claim.awaits_old_expiries = false, false, false

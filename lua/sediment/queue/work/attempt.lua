@@ -61,8 +61,8 @@ end
 -- because the next task would probably fail as well, perhaps after it has sent a message.
 local function postpone(work, task, failure)
   local own = task.lease
-  local message =
-    POSTPONED:format(work.state.topic_name, own.partition, own.offset, failure_text.brief(failure))
+  local p, offset = own:position()
+  local message = POSTPONED:format(work.state.topic_name, p, offset, failure_text.brief(failure))
   local pause_ms, delay_ms = work.outage:fail_task(message)
   work.paused_ms = core.monotonic_ms() + pause_ms
   lease.refund(task)
@@ -75,8 +75,9 @@ local function retry(work, task, failure)
 
   local now = core.monotonic_ms()
   if now - work.logged_ms >= LOG_INTERVAL_MS then
+    local p, offset = own:position()
     work.logged_ms = now
-    work.state:warn(FAILED:format(task.attempt, work.state.topic_name, own.partition, own.offset,
+    work.state:warn(FAILED:format(task.attempt, work.state.topic_name, p, offset,
       failure_text.brief(failure)))
   end
   local is_background = work.scheduler ~= Scheduler.blocking

@@ -129,7 +129,7 @@ local function start_runner(work, task)
   work.tasks[task], work.runners = true, work.runners + 1
   if own.is_suspect then
     suspects.begin_suspect()
-    work.state:warn(ALONE:format(work.state.topic_name, own.partition, own.offset))
+    work.state:warn(ALONE:format(work.state.topic_name, own:position()))
   end
   suspects.unlock(work)
   if work.scheduler:spawn(run, { work = work, task = task }) then return end

@@ -18,7 +18,7 @@ end
 -- As take.task, but it retries transient failures.
 local function take_task(work, request)
   local outage, left = work.outage, work.timeout_ms
-  local until_ms = core.monotonic_ms() + left
+  local until_ms = left == math.huge and left or core.monotonic_ms() + left
   while not work:is_over() do
     local wait_ms = outage.retry.message and math.min(left, OUTAGE_CHECK_MS) or left
     request.prefers_new = outage:prefers_new()
@@ -61,7 +61,7 @@ local function has_streak_timed_out(work, task)
     return false
   end
   work.streak = work.streak or { until_ms = core.monotonic_ms() + work.timeout_ms }
-  local id = ("%d@%d"):format(task.lease.partition, task.lease.offset)
+  local id = ("%d@%d"):format(task.lease:position())
   local is_repeated = work.streak[id]
   work.streak[id] = true
   return is_repeated and core.monotonic_ms() >= work.streak.until_ms
