@@ -224,7 +224,7 @@ void sdml_push_holds(lua_State *L, const struct sdm_holds *h);
 int sdml_push_losses(lua_State *L, sdml_held *held, struct sdm_losses *lost);
 
 /* ---- verify.c ---- */
-int sdml_digest(lua_State *L); /* digest.c: core.digest */
+int sdml_digest(lua_State *L);        /* digest.c: core.digest */
 int sdml_record_digest(lua_State *L); /* core.record_digest */
 /* Writes the 16 digits of core.digest for one record without headers, with its timestamp. */
 void sdml_ffi_digest(char *text, const char *key, int key_size, const char *value, int value_size,

@@ -4,6 +4,10 @@
 #include "base/decimal.h"
 
 static void add_decimal(luaL_Buffer *out, int64_t n, int width) {
+  if (n >= 0 && n < 10 && width == 0) {
+    luaL_addchar(out, (char)('0' + n));
+    return;
+  }
   uint8_t text[SDM_DECIMAL_MAX];
   int size = (int)(sdm_put_decimal(text, n) - text), sign = n < 0;
   if (sign) luaL_addchar(out, '-');

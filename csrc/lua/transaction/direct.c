@@ -23,7 +23,11 @@ int sdml_ffi_transaction_start(const sdml_transaction *b, sdml_map *m, bool is_k
   if (!is_usable(b, m)) return 0;
   sdm_topic *topic = m->topic->topic;
   if (is_kv && !is_in_place(topic)) return 0;
-  const sdm_table_ends *ends = sdm_table_update_now(m->table, topic, sdml_last_now(b->store));
+  /* Only opening a partition needs the time. */
+  sdm_log *only = sdm_topic_partitions(topic) == 1 ? topic->logs[0] : NULL;
+  bool is_open = only && !sdm_log_is_replaced(only);
+  int64_t now = is_open ? atomic_load(&topic->store->last_now) : sdml_last_now(b->store);
+  const sdm_table_ends *ends = sdm_table_update_now(m->table, topic, now);
   if (!ends) return 0;
   int rc = sdm_transaction_read_from(b->tx, topic, ends->offsets, ends->count, ends->starts);
   return rc == 0 ? ends->count : 0;
@@ -37,7 +41,7 @@ static int find(const sdml_transaction *b, sdml_map *m, const char *key, size_t 
   if (!f) return DECLINED;
   int rc = sdm_transaction_read(b->tx, m->topic->topic, key, size, SDM_ANY_PARTITION, &own);
   if (rc == 1 && own.header_count == 0) {
-    *out = (sdm_table_entry){.value = own.value, .value_size = own.value_size};
+    *out = (sdm_table_entry){.value = own.value, .value_size = own.value_size, .offset = -1};
     return own.value_size < 0 ? ABSENT : own.value_size;
   }
   if (rc != 0) return DECLINED;
@@ -109,7 +113,8 @@ static int direct_start(lua_State *L) {
   return 1;
 }
 
-/* core.transaction_get(buffer, map, key) -> value | nil */
+/* core.transaction_get(buffer, map, key) -> value, offset, partition | nil
+** The last two are -1 for the transaction's own write. */
 static int direct_get(lua_State *L) {
   size_t key_size;
   sdm_table_entry e;
@@ -120,7 +125,9 @@ static int direct_get(lua_State *L) {
   sdm_table_file *outer = sdml_map_pin(m, m->table->view);
   lua_pushlstring(L, (const char *)e.value, (size_t)size);
   sdml_map_unpin(m, outer);
-  return 1;
+  sdml_pushint(L, e.offset);
+  sdml_pushint(L, e.offset < 0 ? -1 : (int64_t)e.partition);
+  return 3;
 }
 
 /* core.transaction_put(buffer, map, is_kv, key, value or nil to delete) -> true */

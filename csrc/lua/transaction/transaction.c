@@ -224,6 +224,20 @@ static int buffer_commit(lua_State *L) {
   return 2;
 }
 
+/* The commit has just given the store its time. */
+static int apply(sdml_map *m, sdm_topic *topic, const sdm_record *records,
+                 const int32_t *partitions, size_t count) {
+  int64_t now = atomic_load(&topic->store->last_now);
+  int rc = sdm_table_committed(m->table, topic, records, partitions, count, now);
+  const sdm_table_file *f = m->table->file;
+  if (rc == SDM_TABLE_DONE && f && sdm_table_is_latest(f, &f->state)) {
+    sdml_map_count_own(m, rc);
+  } else {
+    sdml_map_count_changes(m);
+  }
+  return rc;
+}
+
 /* buffer:apply(topic, map) -> false if it wrote nothing there | true without a map | its status */
 static int buffer_apply(lua_State *L) {
   const sdm_record *records;
@@ -235,11 +249,7 @@ static int buffer_apply(lua_State *L) {
     lua_pushboolean(L, count > 0);
     return 1;
   }
-  sdml_map *m = sdml_map_check(L, 3);
-  int64_t now = sdml_last_now(b->store);
-  int rc = sdm_table_committed(m->table, topic, records, partitions, count, now);
-  sdml_map_count_changes(m);
-  sdml_pushint(L, rc);
+  sdml_pushint(L, apply(sdml_map_check(L, 3), topic, records, partitions, count));
   return 1;
 }
 
@@ -323,11 +333,7 @@ int sdml_ffi_transaction_apply(const buffer *b, sdml_map *m) {
   if (!m->table || sdml_ffi_transaction_owns(b, m->topic) != 0) return SDML_TRANSACTION_DECLINED;
   sdm_topic *topic = m->topic->topic;
   size_t count = sdm_transaction_records(b->tx, topic, &records, &partitions);
-  if (count == 0) return SDML_TRANSACTION_DECLINED;
-  int64_t now = sdml_last_now(b->store);
-  int rc = sdm_table_committed(m->table, topic, records, partitions, count, now);
-  sdml_map_count_changes(m);
-  return rc;
+  return count > 0 ? apply(m, topic, records, partitions, count) : SDML_TRANSACTION_DECLINED;
 }
 
 void sdml_ffi_transaction_clear(const buffer *b) {

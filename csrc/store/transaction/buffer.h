@@ -59,6 +59,14 @@ struct sdm_transaction {
 #define SDM_ITEMS(type, buf) ((type *)(void *)(buf).data)
 #define SDM_COUNT(type, buf) ((buf).size / sizeof(type))
 
+/* As sdm_buf_append, but inlined, so that an item of a known size is copied without a call. */
+static inline int sdm_append_item(sdm_buf *array, const void *item, size_t size) {
+  if (array->capacity - array->size <= size) return sdm_buf_append(array, item, size);
+  memcpy(array->data + array->size, item, size);
+  array->size += size;
+  return 0;
+}
+
 sdm_record sdm_transaction_record(const sdm_transaction *tx, const sdm_buffered_record *b);
 
 /* Whether a record that another writer has appended to a partition invalidates a read. */

@@ -66,7 +66,7 @@ static int add_placement(sdm_transaction *tx, size_t record, const sdm_used_topi
   SDM_ASSERT(p >= 0 && p < u->partitions);
   placement where = {record, u->places + (size_t)p};
   SDM_ITEMS(place, tx->places)[where.place].count++;
-  return sdm_buf_append(&tx->placements, &where, sizeof where);
+  return sdm_append_item(&tx->placements, &where, sizeof where);
 }
 
 /* As in a plain append, a tombstone also goes wherever the key lived before. */
@@ -112,7 +112,7 @@ static int add_parts(sdm_transaction *tx, sdm_used_topic *u, int64_t now) {
     sdm_part written = {l, &t->config, records, (int32_t)at->count, u->codec,
                         0, 0,          0,       tx->has_loan};
     sdm_commit_part part = {written, &t->entry.id, turn, at, -1, false};
-    rc = sdm_buf_append(&tx->parts, &part, sizeof part);
+    rc = sdm_append_item(&tx->parts, &part, sizeof part);
     turn = NULL;
   }
   return rc;

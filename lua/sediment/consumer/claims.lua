@@ -55,7 +55,7 @@ function claims.enter(life, attempt, scheduler)
   if not life.attempts then
     life.attempts, life.runs, life.open_runs = setmetatable({}, WEAK), 0, 0
   end
-  local thread, attempts, serial = running(), life.attempts, life.runs + 1
+  local thread, attempts, serial = coroutine.running() or true, life.attempts, life.runs + 1
   local outer, request_of = attempts[thread], scheduler and scheduler.host.request or false
   attempts[thread] = attempt
   life.runs = serial
@@ -80,7 +80,10 @@ function claims.leave(life, attempt, is_committed)
   life.open_runs = life.open_runs - 1
   if life.open_runs == 0 then life.run = false end
   if witness then witness.is_committed = is_committed end
-  attempt.thread, attempt.request, attempt.outer, attempt.witness = false, false, false, false
+  attempt.thread = false
+  attempt.request = false
+  attempt.outer = false
+  attempt.witness = false
 end
 
 ---@param life table

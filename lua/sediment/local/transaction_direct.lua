@@ -1,9 +1,10 @@
--- The short paths of `tx`, for the first run of a function on a shared table of plain bytes.
+-- The short paths of `tx`, for the first run of a function on a shared table.
 --
 -- They leave the attempt as the general methods would, so a run can mix both. Whatever they decline
 -- goes to those by a tail call, which keeps the position of an error.
 local access = require "sediment.table.rules.access"
 local calls = require "sediment.local.transaction_calls"
+local compiled = require "sediment.topic.compiled"
 local incr_expire = require "sediment.table.rules.incr_expire"
 local transaction = require "sediment.transaction"
 
@@ -17,61 +18,88 @@ local get, incr, put, start = calls.get, calls.incr, calls.put, calls.start
 ---@param tbl table
 ---@return any
 function direct.map_of(tbl)
-  if tbl.decode or tbl.encode or tbl.format or tbl.feed or tbl.is_readonly then return nil end
+  if tbl.format or tbl.feed or tbl.is_readonly then return nil end
+  -- The FFI's `get` returns no position for `decode`, and LuaJIT compiles the general path well.
+  if tbl.decode and compiled.ffi then return nil end
   return tbl.map and tbl.writable and tbl.map or nil
 end
 
--- Returns the attempt and the map, once the commit checks the table's log from its present state.
-local function begin_read(tx, tbl)
-  local attempt = tx and tx.attempt
-  local map = attempt and attempt.maps[tbl]
-  if not map or map ~= tbl.source or tx.failure then return nil end
-  local tables, topic = attempt.tables, tbl.topic
-  local started = tables[tbl]
-  if started == topic then return attempt, map end
-  local partitions = start(attempt.buffer, map, tbl.kv)
-  if not partitions then return nil end
-  if started == nil then attempt[#attempt + 1] = tbl end
-  tables[tbl], tbl.partitions = topic, partitions
-  return attempt, map
+-- Updates the table. The commit checks its log from there on.
+local function begin_reading(attempt, map, tbl)
+  local partitions, tables = start(attempt.buffer, map, tbl.kv), attempt.tables
+  if not partitions then return false end
+  if tables[tbl] == nil then attempt[#attempt + 1] = tbl end
+  tables[tbl] = tbl.topic
+  tbl.partitions = partitions
+  return true
 end
 
--- The first value without a deadline takes the general path, which checks the topic's retention.
-local function write(tx, tbl, key, value)
-  local attempt = tx and tx.attempt
-  local map = attempt and attempt.maps[tbl]
-  if not map or map ~= tbl.source or tx.failure then return false end
-  if value and tbl.longest_life_ms < HUGE then return false end
-  if not put(attempt.buffer, map, tbl.kv, key, value) then return false end
+-- Buffers checked bytes, or a deletion for nil.
+local function write(attempt, map, tbl, key, text)
+  if not put(attempt.buffer, map, tbl.kv, key, text) then return false end
   if attempt.tables[tbl] == nil then attempt.tables[tbl], attempt[#attempt + 1] = false, tbl end
   attempt.has_writes = true
   return true
 end
 
+local function put_prepared(tx, map, tbl, key, value)
+  if type(key) ~= "string" then return false end
+  local done, text = access.prepare(access.TRANSACTION, tbl, "put", key, value)
+  if not done then return false end
+  -- That may have yielded, or moved the table to a new topic.
+  local attempt = map == tbl.source and tx.attempt
+  if attempt and write(attempt, map, tbl, key, text) then return true end
+  transaction.write(tx, tbl, key, text)
+  return true
+end
+
 function Tx:get(tbl, key)
-  local attempt, map = begin_read(self, tbl)
-  if attempt then
-    local value = get(attempt.buffer, map, key)
-    if value ~= false then return value end
+  local attempt = self and self.attempt
+  local map = attempt and attempt.maps[tbl]
+  local is_usable = map and map == tbl.source and not self.failure
+  if is_usable and (attempt.tables[tbl] == tbl.topic or begin_reading(attempt, map, tbl)) then
+    local text, offset, p = get(attempt.buffer, map, key)
+    if tbl.decode and text then return (tbl.decode(text, key, p, offset)) end
+    if text ~= false then return text end
   end
   return General.get(self, tbl, key)
 end
 
 function Tx:put(tbl, key, value, options)
-  if value and options == nil and write(self, tbl, key, value) then return true end
+  local attempt = self and self.attempt
+  local map = attempt and attempt.maps[tbl]
+  if map and map == tbl.source and not self.failure and value and options == nil then
+    -- `prepare` encodes, and checks the topic's retention for the first value without a deadline.
+    if tbl.decode or tbl.longest_life_ms < HUGE then
+      if put_prepared(self, map, tbl, key, value) then return true end
+    elseif write(attempt, map, tbl, key, value) then
+      return true
+    end
+  end
   return General.put(self, tbl, key, value, options)
 end
 
+-- Returns the attempt and the map, for a table without `decode`.
+local function use_plain(tx, tbl)
+  local attempt = tx and tx.attempt
+  local map = attempt and attempt.maps[tbl]
+  if not map or map ~= tbl.source or tx.failure or tbl.decode then return nil end
+  return attempt, map
+end
+
 function Tx:delete(tbl, key, options)
-  if options == nil and write(self, tbl, key, nil) then return true end
+  local attempt, map = use_plain(self, tbl)
+  if attempt and options == nil and write(attempt, map, tbl, key, nil) then return true end
   return General.delete(self, tbl, key, options)
 end
 
 function Tx:incr(tbl, key, step, options)
-  local attempt, map = begin_read(self, tbl)
+  local attempt, map = use_plain(self, tbl)
   if attempt and type(key) == "string" and tbl.longest_life_ms == HUGE then
     local by, init, ttl_ms = incr_expire.incr_arguments(access.TRANSACTION, step, options)
-    local sum = not ttl_ms and incr(attempt.buffer, map, tbl.kv, key, by, init or NO_INIT)
+    local has_begun = attempt.tables[tbl] == tbl.topic or begin_reading(attempt, map, tbl)
+    local sum = has_begun and not ttl_ms
+      and incr(attempt.buffer, map, tbl.kv, key, by, init or NO_INIT)
     if sum then
       attempt.has_writes = true
       return sum

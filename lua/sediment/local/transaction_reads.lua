@@ -36,6 +36,7 @@ end
 ---@param keys? table what the last one has read
 function reads.use_view(self, conflicts, keys)
   local began = core.now(self.store)
+  self.is_simple = false
   self.versions = conflicts % 2 == 0 and keys and read_set.take(self.buffer, keys)
   self.reads, self.is_exact, self.view = {}, self.versions and true or false, not self.versions
   if self.versions then self.now, self.taken_at = began, core.now(self.store) end

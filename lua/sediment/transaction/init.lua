@@ -19,6 +19,7 @@ local transaction = {}
 ---@field reads? table what the next attempt may want to know
 ---@field tables table its keys are the tables that need no further `enlist`
 ---@field Tx? table the class of its first run's `tx`, from transaction.subclass
+---@field is_simple? boolean only the methods of that class have used it
 ---@field signature sediment.table.signature
 ---@field enlist fun(self, method: string, given: table): table checks a table; returns it
 ---@field modify sediment.table.modify
@@ -63,8 +64,10 @@ local function attempt_of(self, method)
   if not is_class[getmetatable(self)] then check.bad_receiver(self, Tx.__name, method, 3) end
   if not self.attempt then error("use after close: the transaction has ended", 3) end
   if self.failure then error(self.failure, 0) end
+  local attempt = self.attempt --[[@as sediment.transaction.attempt]]
   self.calls = self.calls + 1
-  return self.attempt --[[@as sediment.transaction.attempt]]
+  attempt.is_simple = false
+  return attempt
 end
 
 -- A failure unwinds the function, which has no use for a transaction that cannot commit.

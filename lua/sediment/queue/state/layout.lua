@@ -316,7 +316,7 @@ local function encode_headers(headers)
 end
 
 local HEAD, SIZES = "1 %d ", "%d %d %d %d %d %d "
-local HEAD_SIZES = HEAD .. SIZES
+local ONE_RECORD = HEAD .. SIZES .. "%s%s"
 
 local function sizes_of(record)
   local key, value, headers = record.key, record.value, record.headers
@@ -332,7 +332,9 @@ function layout.encode_task(records, now)
   local first = records[1]
   local since = layout.ready_ms(first, now)
   if not (records[2] or first.headers) then
-    return format(HEAD_SIZES, since, sizes_of(first)) .. (first.key or "") .. (first.value or "")
+    local p, offset, timestamp, key_size, value_size = sizes_of(first)
+    return (format(ONE_RECORD, since, p, offset, timestamp, key_size, value_size, 0,
+      first.key or "", first.value or ""))
   end
   local parts, n = core.new_list(3 * #records + 1), 1
   parts[1] = ""

@@ -122,8 +122,10 @@ local function take_entry(edit, claim, request, key, due, text)
   return #claim.records < claim.max
 end
 
+-- Returns true if there is no key with the prefix.
 local function take_due(edit, claim, request, prefix)
-  local due = layout.due_of(prefix, (range.nearest(edit.table, prefix, false))) or HUGE
+  local due = layout.due_of(prefix, (range.nearest(edit.table, prefix, false)))
+  if not due then return true end
   if due <= edit.now then
     local next_key = edit:keys(prefix)
     repeat
@@ -137,10 +139,11 @@ local function take_due(edit, claim, request, prefix)
 end
 
 -- While a destination is down, this keeps the backlog from using up its attempts.
-local function is_full(edit, claim, counts)
+local function is_full(edit, claim, counts, has_no_tasks)
   local readers = edit.state.readers
   local most = edit.state.is_short and 1 or claim.options.max_pending
-  local room = most - (edit.table:count() - counts.others - counts.delayed)
+  local pending = has_no_tasks and 0 or edit.table:count() - counts.others - counts.delayed
+  local room = most - pending
   -- Near the limit, the takes from different partitions must conflict too.
   if room > 0 and room < #readers and readers[2] then
     for _, reader in ipairs(readers) do edit.tx:get(edit.table, reader.key) end
@@ -150,9 +153,9 @@ end
 
 local function has_room(claim) return not claim.has_more and #claim.records < claim.max end
 
-local function take_new(edit, claim, request, counts)
+local function take_new(edit, claim, request, counts, has_no_tasks)
   local state = edit.state
-  claim.is_full = is_full(edit, claim, counts)
+  claim.is_full = is_full(edit, claim, counts, has_no_tasks)
   claim.is_blocked = claim.is_full
   if claim.is_blocked then return end
   claim.attempt, claim.max = 1, size_at(claim, 1, request.max)
@@ -190,8 +193,9 @@ local function choose(edit, claim, request, counts)
     if not is_decided(claim) then take_due(edit, claim, request, layout.TASKS) end
     return
   end
-  take_due(edit, claim, request, layout.TASKS)
-  if not (is_decided(claim) or claim.is_blocked) then take_new(edit, claim, request, counts) end
+  local has_no_tasks = take_due(edit, claim, request, layout.TASKS)
+  if not has_no_tasks and (is_decided(claim) or claim.is_blocked) then return end
+  take_new(edit, claim, request, counts, has_no_tasks)
 end
 
 local function put_lease(edit, claim, request, counts)

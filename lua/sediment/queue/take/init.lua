@@ -83,8 +83,8 @@ function take.once(state, options, request)
   if not claim then return nil, message, code end
 
   if clock.is_doubtful(state.counts, claim.now) then correct_times(state, claim) end
-  local is_commit_due = math.abs(claim.now - state.committed_ms) >= group.COMMIT_MS
-  if is_commit_due then group.commit(state) end
+  local age = claim.now - state.committed_ms
+  if age >= group.COMMIT_MS or age <= -group.COMMIT_MS then group.commit(state) end
   if state:is_closed() then return nil, state.CLOSED, "closed" end
   if not claim.token then return false, claim end
   local task = lease.new_task(state, claim)

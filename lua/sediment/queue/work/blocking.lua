@@ -19,7 +19,7 @@ end
 local function take_task(work, request)
   local outage, left = work.outage, work.timeout_ms
   local until_ms = left == math.huge and left or core.monotonic_ms() + left
-  while not work:is_over() do
+  repeat
     local wait_ms = outage.retry.message and math.min(left, OUTAGE_CHECK_MS) or left
     request.prefers_new = outage:prefers_new()
     local task, message, code = take.task(work.state, work.options, request, wait_ms, work.queue)
@@ -35,7 +35,7 @@ local function take_task(work, request)
       return nil, message, code
     end
     left = math.max(0, until_ms - core.monotonic_ms())
-  end
+  until work:is_over()
 end
 
 local function write_outcome(work, task, ok, failure)
