@@ -212,7 +212,8 @@ static int buffer_is_stale(lua_State *L) {
 ** Without a time it asks the store's clock, which may close the store. */
 static int buffer_commit(lua_State *L) {
   const buffer *b = check_buffer(L, 1);
-  int64_t now = lua_gettop(L) > 2 ? lua_tointeger(L, 3) : sdml_now(L, 2, sdml_store_check(L, 2));
+  sdml_store *store = b->store->has_clock ? sdml_store_check(L, 2) : b->store;
+  int64_t now = lua_gettop(L) > 2 ? lua_tointeger(L, 3) : sdml_now(L, 2, store);
   if (b->store->closed) sdml_use_after_close(L, "store");
   if (b->store->watched == L) {
     sdml_note_watched_write(b->store, sdm_transaction_first_written(b->tx));

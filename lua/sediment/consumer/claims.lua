@@ -40,10 +40,11 @@ local function is_of_request(attempt)
   return not attempt.request_of or attempt.request_of() == attempt.request
 end
 
---- Call it instead of `enter` for an attempt whose function never polls.
+--- Call it instead of `enter` for an attempt whose function never polls, if `life` has strays.
 ---@param life table
 function claims.pass(life)
-  if life.strays then strays.disown(life.strays[running()], running()) end
+  local thread = running()
+  strays.disown(life.strays[thread], thread)
 end
 
 --- Makes the attempt that of the running coroutine. While any is open, `life.run` is a number that

@@ -384,15 +384,17 @@ end
 local function run(begin, store, f, options, conflicts, reads)
   local attempt, message, code = begin(store, conflicts, reads, options.never_polls)
   if not attempt then return fail(nil, message, code) end
-  local tx = conflicts == 0 and options.tx ---@type any
-  if tx then
+  local tx = options.tx ---@type any
+  local ok, count, results
+  if tx and conflicts == 0 then
     tx.attempt, tx.failure, tx.calls = attempt, false, 0
+    ok, message = pcall(f, tx)
+    count, results = 0, ok and NONE or { message }
   else
     tx = { attempt = attempt, failure = false, leases = false, calls = 0 }
-    setmetatable(tx, conflicts == 0 and attempt.Tx or Tx)
+    ok, count, results = pack(pcall(f, setmetatable(tx, conflicts == 0 and attempt.Tx or Tx)))
+    if split_trace then split_trace() end
   end
-  local ok, count, results = pack(pcall(f, tx))
-  if split_trace then split_trace() end
   if tx.leases and ok then
     local is_removed, raised = pcall(remove_tasks, tx)
     if not is_removed then ok, results = false, { raised } end
@@ -422,7 +424,8 @@ local function run(begin, store, f, options, conflicts, reads)
 end
 
 --- store:transaction without its checks, for the library's own functions. `conflicts` is 0.
---- Two more options are `never_polls`, and `tx`: that of an earlier first run, to use again.
+--- Two more options are `never_polls`, and `tx`: that of an earlier first run, to use again for
+--- a function without results.
 ---@type fun(begin: function, store: any, f: function, options: table, conflicts: integer): ...
 transaction.run = run
 

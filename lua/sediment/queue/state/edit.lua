@@ -171,7 +171,9 @@ local function new_edit(state)
   function edit.body(tx)
     if edit.tx then state:back_off() else edit.options.tx = tx end
     edit.tx, edit.now, edit.bytes = tx, core.now(state.store), 0
-    edit.counts, edit.has_own_counts, edit.warnings = false, false, false
+    edit.counts = false
+    edit.has_own_counts = false
+    edit.warnings = false
     edit.result = edit.f(edit, edit.a, edit.b) or false
     if edit.has_own_counts then
       tx:put(edit.table, layout.COUNTS, layout.encode_counts(edit.counts))
@@ -195,11 +197,16 @@ end
 ---@return true?, any, string?
 function Edit.try(state, f, a, b)
   local edit = state.spare_edit or new_edit(state)
-  state.spare_edit, edit.tx, edit.f, edit.a, edit.b = false, false, f, a or false, b or false
+  state.spare_edit = false
+  edit.tx = false
+  edit.f = f
+  edit.a, edit.b = a or false, b or false
   local ok, done, message, code, outcome =
     pcall(run, begin, state.store, edit.body, edit.options, 0)
   local result, warnings = edit.result, edit.warnings
-  state.spare_edit, edit.result, edit.a, edit.b = edit, false, false, false
+  state.spare_edit = edit
+  edit.result = false
+  edit.a, edit.b = false, false
   if not ok then return failure_of(state, done) end
   if not (done or outcome == "committed") then return nil, message, code end
   if not done then state:warn(message) end

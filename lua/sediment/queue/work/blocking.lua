@@ -21,10 +21,10 @@ local function take_task(work, request)
   local until_ms = left == math.huge and left or core.monotonic_ms() + left
   repeat
     local wait_ms = outage.retry.message and math.min(left, OUTAGE_CHECK_MS) or left
-    request.prefers_new = outage:prefers_new()
+    request.prefers_new = outage.failed_ms and outage:prefers_new()
     local task, message, code = take.task(work.state, work.options, request, wait_ms, work.queue)
     if task then
-      outage:note_take()
+      if outage.retry.message then outage:note_take() end
       return task
     elseif not message then
       outage:note_result()
@@ -48,7 +48,7 @@ local function write_outcome(work, task, ok, failure)
   end
   if task.lease.has_transient_failure then
     sleep(work.paused_ms - core.monotonic_ms(), core.monotonic_ms() + work.timeout_ms)
-  else
+  elseif work.outage.retry.message then
     work.outage:note_result(task)
   end
   return true
