@@ -357,7 +357,7 @@ end
 
 -- LuaJIT limits the constants of a trace, and a run with its commit has too many. A call that it
 -- cannot compile splits the trace in two, instead of leaving all of it to the interpreter.
-local split_trace = rawget(_G, "jit") and coroutine.running
+local split_trace = rawget(_G, "jit") and coroutine.running ---@type any
 
 local function fail(attempt, message, code)
   if attempt and attempt.note_failure then
@@ -391,7 +391,7 @@ local function run(begin, store, f, options, conflicts, reads)
     ok, message = pcall(f, tx)
     count, results = 0, ok and NONE or { message }
   else
-    tx = { attempt = attempt, failure = false, leases = false, calls = 0 }
+    tx = { attempt = attempt, failure = false, leases = false, calls = 0 } ---@type any
     ok, count, results = pack(pcall(f, setmetatable(tx, conflicts == 0 and attempt.Tx or Tx)))
     if split_trace then split_trace() end
   end

@@ -13,7 +13,7 @@ local KEY_BYTES = 200 -- A task also writes its key twice, and a cursor.
 
 -- LuaJIT discards a trace that begins inside pcall and returns from it. A call that it cannot
 -- compile ends the trace before that.
-local end_trace = rawget(_G, "jit") and coroutine.running
+local end_trace = rawget(_G, "jit") and coroutine.running ---@type any
 
 ---@class sediment.queue.edit
 ---@field state sediment.queue.state
