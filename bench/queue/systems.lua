@@ -120,9 +120,10 @@ local function serve(directory, command)
   local script = ("cd %s || exit; %s > log 2>&1 & echo $!"):format(directory, command)
   local pid = assert(io.popen(script)):read "*n"
   local queue = { pid = pid, close = function() os.execute("kill -KILL " .. pid) end }
-  local client = require("socket.unix").stream()
+  local client
   local function send(line) assert(client:send(line .. "\r\n")) end
   for _ = 1, 500 do
+    client = require("socket.unix").stream() -- A failed connect closes it.
     if client:connect(directory .. "/socket") then return client, send, queue end
     require("socket").sleep(0.01)
   end
