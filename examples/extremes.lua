@@ -24,6 +24,9 @@ local function fill(history)
 end
 
 local FORMAT = "%s  high %s on %s  low %s on %s"
+local FIELDS = "^(%S+) (%S+) (%S+) (%S+)$" -- high, its day, low, its day
+
+local extremes
 
 return {
   topics = {
@@ -31,36 +34,27 @@ return {
     extremes = { cleanup_policy = "compact" },
   },
   from = { "history" },
-  commit_every = false,                      -- what a run finds is in `extremes` once it is through, and no earlier
 
-  init = function(state, store)
+  init = function(_, store)
     fill(store:topic "history")
-    for currency, text in store:table "extremes":pairs() do
-      local high, high_day, low, low_day = text:match "^(%S+) (%S+) (%S+) (%S+)$"
-      state[currency] = { high = high, high_day = high_day, low = low, low_day = low_day }
-    end
+    extremes = assert(store:kv "extremes")
   end,
 
-  on_record = function(record, state)
+  -- A record that is delivered twice changes nothing, so the job needs no exactly_once.
+  on_record = function(record)
     local day, rate = ecb.day_of(record.timestamp), (record.value or ""):match "^%s*(.-)%s*$"
     if not (record.key and tonumber(rate)) then return end
-    local e = state[record.key] or { high = rate, high_day = day, low = rate, low_day = day }
-    local above, below = tonumber(rate) - tonumber(e.high), tonumber(e.low) - tonumber(rate)
-    if above > 0 or above == 0 and day < e.high_day then e.high, e.high_day = rate, day end
-    if below > 0 or below == 0 and day < e.low_day then e.low, e.low_day = rate, day end
-    state[record.key] = e
+    local old = extremes:get(record.key)
+    local high, high_day, low, low_day = rate, day, rate, day
+    if old then high, high_day, low, low_day = old:match(FIELDS) end
+    local above, below = tonumber(rate) - tonumber(high), tonumber(low) - tonumber(rate)
+    if above > 0 or above == 0 and day < high_day then high, high_day = rate, day end
+    if below > 0 or below == 0 and day < low_day then low, low_day = rate, day end
+    local new = table.concat({ high, high_day, low, low_day }, " ")
+    if new ~= old then assert(extremes:put(record.key, new)) end
   end,
 
-  on_done = function(state, store)
-    local extremes, names = store:topic "extremes", {}
-    for currency, e in pairs(state) do
-      assert(extremes:append(currency, table.concat({ e.high, e.high_day, e.low, e.low_day }, " ")))
-      names[#names + 1] = currency
-    end
-    table.sort(names)
-    for _, name in ipairs(names) do
-      local e = state[name]
-      print(FORMAT:format(name, e.high, e.high_day, e.low, e.low_day))
-    end
+  on_done = function()
+    for currency, text in extremes:range() do print(FORMAT:format(currency, text:match(FIELDS))) end
   end,
 }

@@ -54,7 +54,7 @@ if topic:latest() > topic:earliest() then
 end
 
 local quoted = {}                            -- the rate of each currency, as of that day
-local state = assert(store:table "rates")
+local state = assert(store:kv "rates")
 for currency, rate in state:pairs() do quoted[currency] = rate end
 
 if last_ms < 0 then print("new store: " .. folder)
@@ -127,14 +127,13 @@ if brokers_compact then print "\nthe brokers run compaction" else compact_second
 
 -- -------------------------------------------------------------------------------------------------------------------------------- rebuild
 
--- A table has read the whole topic when it is there; rates:update() would bring in what comes later.
+-- The table catches up with the compacted topic, and lists its keys in order.
 began = os.clock()
-local rates = assert(store:table "rates")
+local rates = assert(store:kv "rates")
 local rebuild_seconds = os.clock() - began
 
 local names = {}
-for currency in rates:pairs() do names[#names + 1] = currency end
-table.sort(names)
+for currency in rates:range() do names[#names + 1] = currency end
 
 print(("\none euro, %d currencies"):format(rates:count()))
 local COLUMNS = 5

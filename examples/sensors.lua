@@ -12,20 +12,18 @@ local MINUTE, DAY = 60000, 86400000
 local store = assert(sediment.open(folder, { background = false }))
 local readings = assert(store:topic("readings", { retention_ms = "1d", segment_ms = "1h" }))
 local latest = assert(store:topic("latest", { cleanup_policy = "compact", delete_retention_ms = "1h" }))
-local positions = assert(store:topic("positions", { cleanup_policy = "compact" }))
+local positions = assert(store:kv "positions")
 
 -- Hands each reading that `name` has not seen to `handle`, then notes how far it came. What a crash interrupts is handled again.
 local function consume(name, topic, handle)
-  local noted = assert(store:table "positions")
-  local from = tonumber(noted:get(name)) or 0
-  noted:close()
+  local from = tonumber(positions:get(name) or 0) or 0
   from = math.max(from, topic:earliest())             -- retention may have overtaken a consumer that was away
   print(("%s: from offset %.0f"):format(name, from))
   for offset, key, value, timestamp in topic:records { from = from } do
     if key and tonumber(value or "") then handle(key, value, timestamp) end
     from = offset + 1
   end
-  assert(positions:append(name, ("%.0f"):format(from)))
+  assert(positions:put(name, ("%.0f"):format(from)))
 end
 
 -- Four hours of readings, one a minute and sensor, up to now.
@@ -39,12 +37,11 @@ end
 print(("readings: offsets %.0f to %.0f in %d segments"):format(readings:earliest(), readings:latest(), #readings:segments()))
 
 -- One consumer keeps `latest` current, another counts alarms.
-local newest = assert(store:table "latest")
+local newest = assert(store:kv "latest")
 consume("follower", readings, function(sensor, celsius, timestamp)
   local _, _, known = newest:entry(sensor)            -- a late reading must not replace a newer one
   if timestamp >= (known or 0) then assert(newest:put(sensor, celsius, { timestamp = timestamp })) end
 end)
-newest:close()
 local alarms = 0
 consume("alarm", readings, function(_, celsius)
   if tonumber(celsius) > 54 then alarms = alarms + 1 end
@@ -52,11 +49,15 @@ end)
 print(("alarm: %d readings above 54 degrees"):format(alarms))
 
 -- The state. A sensor that is taken down gets a record without a value: a tombstone.
-local state = assert(store:table("latest", {
-  on_change = function(sensor, new, old) print(("latest: %s %s"):format(sensor, new or "removed, was " .. old)) end,
-}))
-assert(latest:append("attic", nil))
-assert(state:update())
+local watcher, shown = newest:watch(), {}
+local function show(sensor, celsius)
+  print(("latest: %s %s"):format(sensor, celsius or "removed, was " .. shown[sensor]))
+  shown[sensor] = celsius
+end
+for sensor, celsius in newest:range() do show(sensor, celsius) end
+assert(newest:delete "attic")
+show(assert(watcher:poll(0)))
+assert(watcher:close())
 
 -- Compaction leaves the last record of each sensor, and the tombstone until delete.retention.ms is over.
 assert(latest:roll())

@@ -19,7 +19,7 @@ function edge.open(directory)
     retention_ms = "1d", retention_bytes = "1GiB", retention_groups = id,
   }))
   assert(store:topic("config", { cleanup_policy = "compact", segment_ms = "1d" }))
-  config = assert(store:table("config", { shared = true, follow = true }))
+  config = assert(store:kv("config", { follow = true }))
 
   assert(sediment.mirror { source = store, target = cluster, topic = "requests", source_id = id })
   assert(sediment.mirror { source = cluster, target = store, topic = "config", name = "config" })
