@@ -1,4 +1,4 @@
---- Sediment for nginx: the contract of `sediment`, without blocking the event loop. docs/openresty.md has it phase by phase.
+--- Sediment for nginx: the contract of `sediment`, without blocking the event loop. docs/host-reference.md has it phase by phase.
 ---
 ---     init_worker_by_lua_block {
 ---       local sediment = require "resty.sediment"

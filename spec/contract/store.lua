@@ -7,7 +7,7 @@ local PATIENCE_S = 60
 
 local contract = { kind = CLUSTER and "cluster" or "folder" }
 
--- What docs/kafka-cluster.md says that clusters have not, by name.
+-- What docs/cluster-reference.md says that clusters have not, by name.
 local FOLDERS_ALONE = {
   "timestamp 0", "batches whole", "small segments", "skipping of damage", "commits' times", "groups by their commits alone",
   "latest decided once", "members that need not poll", "topics and handles that end together",

@@ -96,7 +96,7 @@ local CALLS = {
       return assert(job:wait()) and job:close()
     end,
   },
-  -- Adding the group to retention.groups is one of the syncs that docs/hosts.md lists.
+  -- Adding the group to retention.groups is one of the syncs that docs/host-reference.md lists.
   queue = {
     before = function(c) return fill(c) and c.topic:alter { retention_groups = "g" } end,
     use_queue,

@@ -1,4 +1,4 @@
--- What docs/openresty.md runs in a thread of nginx's: the plain module, in a Lua state of its own.
+-- What docs/host-reference.md runs in a thread of nginx's: the plain module, in a Lua state of its own.
 return { run = function(path, name)
   local store = assert(require("sediment").open(path))
   local topic = assert(store:topic(name))

@@ -331,10 +331,11 @@ describe("resty.sediment", function()
   end)
 
   describe("in every phase", function()
-    -- The table of docs/openresty.md: what a call does, by call and by the title of a column.
+    -- The table of docs/host-reference.md: what a call does, by call and by the title of a column.
     local function documented()
       local cells, titles = {}, nil
-      local section = disk.read(scripts.root .. "/docs/openresty.md"):match "## Calls allowed in each phase\n(.-)\n## "
+      local section = disk.read(scripts.root .. "/docs/host-reference.md")
+        :match "## Calls allowed in each phase\n(.-)\n#"
       for line in section:gmatch "\n(|[^\n]+)" do
         local row = {}
         for cell in line:gmatch "|([^|]+)" do row[#row + 1] = cell:match "^%s*(.-)%s*$" end
@@ -363,7 +364,7 @@ describe("resty.sediment", function()
       local said = documented()
       for _, object in ipairs { store, topic } do
         for name in pairs(getmetatable(object).__index) do
-          assert(said["log " .. name], name .. " is not in docs/openresty.md")
+          assert(said["log " .. name], name .. " is not in docs/host-reference.md")
         end
       end
     end)
@@ -371,7 +372,7 @@ describe("resty.sediment", function()
     it("does what the documentation says", function()
       local found, said, count = outcomes(), documented(), 0
       for where, message in pairs(found) do
-        local cell = assert(said[where], where .. " is not in docs/openresty.md")
+        local cell = assert(said[where], where .. " is not in docs/host-reference.md")
         assert.equal(cell:find "^raises" ~= nil, message ~= "", where .. ": " .. message)
         if message ~= "" then assert.matches(phase_server.reason(where), message) end
         count = count + 1

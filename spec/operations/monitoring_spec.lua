@@ -121,7 +121,7 @@ describe("monitoring", function()
     assert.not_matches("remote", store:metrics())
     local text = all_metrics()
     for name in text:gmatch "# TYPE sediment_(%S+)" do
-      assert.truthy(manual.read("docs/monitoring.md"):find("`" .. name .. "`"), name)
+      assert.truthy(manual.read("docs/cli.md"):find("`" .. name .. "`"), name)
     end
     for name in manual.read("examples/prometheus/alerts.yml"):gmatch "sediment_([%w_]+)" do
       assert.truthy(text:find("\nsediment_" .. name .. "[ {]"), name)

@@ -37,7 +37,7 @@ describe("the manual's examples", function()
 
   for _, name in ipairs {
     "api", "configs", "consumers", "kafka-cluster", "migration", "upgrading", "tiered-storage",
-    "mirroring",
+    "mirroring", "cluster-reference",
   } do
     for _, block in ipairs(manual.blocks("docs/" .. name .. ".md", "lua")) do
       it(name .. ".md: " .. block.heading, function()
@@ -49,8 +49,9 @@ describe("the manual's examples", function()
     end
   end
 
-  it("openresty.md: the module for a thread pool", function()
-    disk.write(directory .. "/compact_now.lua", manual.blocks("docs/openresty.md", "lua")[1].code)
+  it("host-reference.md: the module for a thread pool", function()
+    local code = manual.blocks("docs/host-reference.md", "lua")[1].code
+    disk.write(directory .. "/compact_now.lua", code)
     assert.equal("2", run(SETUP .. 'print(dofile("compact_now.lua").run("data", "prices"))'))
   end)
 
@@ -141,6 +142,37 @@ describe("the manual's examples", function()
     assert.equal("", nginx:errors())
   end)
 
+  it("openresty.md: the rate limiter", function()
+    start "A rate limiter"
+    nginx.socket = nginx.folder .. "/8080"
+    for i = 1, 21 do assert.equal(i <= 20 and 200 or 429, nginx:status "/") end
+    assert.equal("", nginx:errors())
+  end)
+
+  it("openresty.md: the watcher", function()
+    start "A config cache"
+    nginx.socket = nginx.folder .. "/8080"
+    -- The watcher starts at an unknown time, so the key changes until it has responded.
+    local command = [[cd %s; c="curl -s --unix-socket 8080 http://nginx"
+      { $c/next-change; touch responded; } &
+      until [ -e responded ]; do $c/config/theme -X PUT -d dark; done]]
+    assert.equal("theme\n", scripts.shell(command:format(scripts.quote(nginx.folder))))
+    assert.equal("", nginx:errors())
+  end)
+
+  it("openresty.md: the job and the queue", function()
+    local store = start "Jobs and queues"
+    support.now = os.time() * 1000
+    for _ = 1, 2 do assert(store:topic("orders"):append("ana", "apples")) end
+    local totals, deadline = assert(store:kv "totals"), os.time() + 60
+    while totals:get "ana" ~= "2" or not nginx:log():find "confirming to ana" do
+      assert(os.time() < deadline, "timed out")
+      totals:wait(50)
+    end
+    nginx:stop()
+    assert.equal("", nginx:errors())
+  end)
+
   it("shared-dict.md", function()
     for count = 1, 2 do
       start("A persistent shared dict", "docs/shared-dict.md")
@@ -184,8 +216,8 @@ describe("the manual's examples", function()
     assert.equal("", nginx:errors())
   end)
 
-  it("openresty.md: asynchronous logging", function()
-    local store = start "Over a Kafka cluster"
+  it("host-reference.md: asynchronous logging", function()
+    local store = start("Over a Kafka cluster", "docs/host-reference.md")
     nginx:get "/page"
     nginx:stop()
     assert.equal("unix:=GET /page HTTP/1.1", support.words(store:topic("requests"):records()))

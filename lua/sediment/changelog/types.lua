@@ -1,4 +1,4 @@
--- Converts the logical types of Kafka Connect and Debezium within JSON text, as docs/changelogs.md
+-- Converts the logical types of Kafka Connect and Debezium within JSON text, as docs/api.md
 -- lists them.
 local core = require "sediment.core"
 local text = require "sediment.changelog.text"

@@ -1,5 +1,5 @@
 --- A Kafka cluster as a store: what sediment.open "kafka://host:port" gives. The same methods as a store in a folder, over librdkafka.
---- docs/kafka-cluster.md tells call by call what is the same and what is not.
+--- docs/cluster-reference.md tells call by call what is the same and what is not.
 local core = require "sediment.kafka.core"
 local ours = require "sediment.core"
 local all_partitions = require "sediment.topic.all_partitions"
