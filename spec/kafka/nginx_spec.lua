@@ -524,7 +524,7 @@ describe("resty.sediment over a cluster", function()
     end)
   end)
 
-  -- docs/openresty.md has the rule: what waits for the network is where append with sync=true is on a store in a folder.
+  -- docs/host-reference.md has the rule: what waits for the network is where append with sync=true is on a store in a folder.
   describe("phase by phase", function()
     local WAITS_NOT = { append_async = true, ["append_async{sync=true}"] = true, pending = true, deliver = true, get = true }
     local MAY_WAIT = { init_worker = true, exit_worker = true, rewrite = true, access = true, content = true, timer = true }

@@ -1,7 +1,7 @@
 /* The usual reads and writes of a shared table in a transaction, each in one call. They decline
 ** everything else, also every failure (lua/sediment/local/transaction_direct.lua). */
 #include "lua/transaction/transaction.h"
-#include "store/in_place.h"
+#include "store/topic.h"
 #include "store/table/counter.h"
 #include "store/transaction/transaction.h"
 #include "table/span.h"
@@ -14,15 +14,11 @@ static bool is_usable(const sdml_transaction *b, const sdml_map *m) {
   return m->topic->store == b->store && !b->store->closed && m->topic->topic;
 }
 
-static bool is_in_place(sdm_topic *topic) {
-  return sdm_topic_check(topic) == 0 && sdm_topic_check_in_place(topic) == 0;
-}
-
 /* It declines a table that is behind the log end, as it is at an imported open transaction. */
 int sdml_ffi_transaction_start(const sdml_transaction *b, sdml_map *m, bool is_kv) {
   if (!is_usable(b, m)) return 0;
   sdm_topic *topic = m->topic->topic;
-  if (is_kv && !is_in_place(topic)) return 0;
+  if (is_kv && sdml_check_in_place(topic) < 0) return 0;
   /* Only opening a partition needs the time. */
   sdm_log *only = sdm_topic_partitions(topic) == 1 ? topic->logs[0] : NULL;
   bool is_open = only && !sdm_log_is_replaced(only);
@@ -63,7 +59,7 @@ int sdml_ffi_transaction_put(const sdml_transaction *b, sdml_map *m, bool is_kv,
                              size_t key_size, const char *value, size_t value_size) {
   if (!is_usable(b, m) || key_size > LARGE || value_size > LARGE) return 0;
   sdm_topic *topic = m->topic->topic;
-  if (sdm_topic_partitions(topic) != 1 || (is_kv && !is_in_place(topic))) return 0;
+  if (sdm_topic_partitions(topic) != 1 || (is_kv && sdml_check_in_place(topic) < 0)) return 0;
   sdm_record r = {.key = key, .key_size = (int32_t)key_size, .value = value};
   r.value_size = value ? (int32_t)value_size : -1;
   int64_t now = atomic_load(&topic->store->last_now);

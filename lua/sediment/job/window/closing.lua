@@ -70,7 +70,8 @@ function Set:open(store, name, given)
   end
   self.run.output:fence() -- The windows are read only once.
   local of_job, message, code = store:kv(name, TABLE)
-  if of_job then window.contents, message, code = Contents.new(of_job, window.format, self.cache) end
+  if not of_job then return nil, message, code end
+  window.contents, message, code = Contents.new(of_job, window.format, self.cache)
   if not window.contents then return nil, message, code end
   local header = window.contents:header()
   window.job = core.digest("", { { value = self.run.options.group } })
