@@ -391,8 +391,9 @@ local function run(begin, store, f, options, conflicts, reads)
     ok, message = pcall(f, tx)
     count, results = 0, ok and NONE or { message }
   else
-    tx = { attempt = attempt, failure = false, leases = false, calls = 0 } ---@type any
-    ok, count, results = pack(pcall(f, setmetatable(tx, conflicts == 0 and attempt.Tx or Tx)))
+    local fields = { attempt = attempt, failure = false, leases = false, calls = 0 } ---@type any
+    tx = setmetatable(fields, conflicts == 0 and attempt.Tx or Tx)
+    ok, count, results = pack(pcall(f, tx))
     if split_trace then split_trace() end
   end
   if tx.leases and ok then
@@ -412,7 +413,8 @@ local function run(begin, store, f, options, conflicts, reads)
   if done and count == 0 then return true end
   if done then return true, unpack(results, 1, count) end
   if outcome then return nil, message, code, outcome end
-  if done == nil and unchecked_errors.is_condition(tx.failure and tx.failure.method, code) then
+  local failure = tx.failure ---@type any
+  if done == nil and unchecked_errors.is_condition(failure and failure.method, code) then
     return nil, message, code
   end
   if done == nil then return fail(attempt, message, code) end
