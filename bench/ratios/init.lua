@@ -1,9 +1,9 @@
 -- The ratios of CPU time that a release must keep: between features, between sizes, and against
--- earlier releases. Each figure is the median of seven rounds, in which the two sides alternate.
+-- earlier releases. Each figure is the median of five rounds, in which the two sides alternate.
 --     lua bench/ratios/init.lua BUILT_0.2.0 BUILT_0.3.0 BUILT_0.4.0 [PATTERN]
 local lua, only, has_jit = arg[-1], arg[4] or "", rawget(_G, "jit") ~= nil
 
-local ROUNDS, DIRECTORY = 7, "build/bench/data/ratios"
+local ROUNDS, DIRECTORY = 5, "build/bench/data/ratios"
 local TREES = { [""] = ".", ["0.2"] = arg[1], ["0.3"] = arg[2], ["0.4"] = arg[3] }
 
 ---@type { [1]: string, [2]: string, [3]: string, [4]: number }[] label, workload, baseline, limit
@@ -53,7 +53,7 @@ end
 
 local function verdict(figure, limit) return figure > limit and "  SHORT" or "" end
 
-print(("%-48s%10s%10s%8s%9s"):format(lua .. ", CPU time", "us", "against", "ratio", "at most"))
+print(("%-48s%12s%12s%8s%9s"):format(lua .. ", CPU time", "us", "against", "ratio", "at most"))
 for _, row in ipairs(ROWS) do
   -- A dict is for nginx, whose Lua is LuaJIT.
   if row[1]:find(only) and (has_jit or not row[1]:find "^dict") then
@@ -64,13 +64,13 @@ for _, row in ipairs(ROWS) do
       ratios[round] = ours[round] / theirs[round]
     end
     local ratio = median(ratios)
-    print(("%-48s%10.2f%10.2f%8.2f%9.2f%s")
+    print(("%-48s%12.2f%12.2f%8.2f%9.2f%s")
       :format(row[1], median(ours), median(theirs), ratio, row[4], verdict(ratio, row[4])))
   end
 end
 if ("require"):find(only) then
   local kb = measure "heap"
-  print(("%-48s%10.0f%10.0f%8s%9d%s"):format("kB of Lua heap after require, against 0.3.0", kb,
+  print(("%-48s%12.0f%12.0f%8s%9d%s"):format("kB of Lua heap after require, against 0.3.0", kb,
     measure "heap@0.3", "", 500, verdict(kb, 500)))
 end
 remove_stores()

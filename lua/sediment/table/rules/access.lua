@@ -196,15 +196,14 @@ local function split_options(signature, tbl, method, text, options)
 end
 
 --- Checks and encodes a put, add or delete. Returns true, the bytes, the options of the append, and
---- a change if the write depends on the key's present entry; or nil, message, code. For a string
---- whose only option is a ttl, its milliseconds follow.
+--- a change if the write depends on the key's present entry; or nil, message, code.
 ---@param signature sediment.table.signature
 ---@param tbl table
 ---@param method "put"|"add"|"delete"
 ---@param key string
 ---@param value any
 ---@param options any
----@return true?, any, any, sediment.table.change?, integer?
+---@return true?, any, any, sediment.table.change?
 function access.prepare(signature, tbl, method, key, value, options)
   local message, code = tbl.before_write(tbl, key)
   -- A missing value is a usage error, which `encode` raises instead.
@@ -222,7 +221,7 @@ function access.prepare(signature, tbl, method, key, value, options)
   if method == "put" and kind == "string" and has_only_ttl(options) then
     local ms = durations[options.ttl] or access.ttl_ms(method, nil, options.ttl)
     if (ms or HUGE) > tbl.longest_life_ms then retention.note_life(tbl, ms or HUGE) end
-    return true, value, options, nil, ms
+    return true, value, options
   end
   return split_options(signature, tbl, method, value, options == nil and {} or options)
 end
