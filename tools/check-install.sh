@@ -104,6 +104,18 @@ check_docs() {
     ! grep -F '](../' "$manual"/*.md || fail 'the manual links to files that are not installed'
 }
 
+# The tutorial's lua5.4 becomes this interpreter. Only a rock for LuaJIT can serve its nginx.
+check_tutorial() (
+    mkdir tutorial && cd tutorial
+    runner=$(command -v "${LUA54:-lua5.4}") until=--until-nginx
+    ln -s "$(command -v "$lua")" lua5.4
+    if [ "$abi:$(id -u)" = 5.1:0 ] && ls /etc/nginx/modules-enabled/*lua.conf; then until=''; fi
+    trap '[ ! -s nginx.pid ] || kill "$(cat nginx.pid)"' EXIT
+    PATH=$PWD:$prefix/bin:$PATH LUA_CPATH="$prefix/lib/lua/$abi/?.so;;" \
+        LUA_PATH="$prefix/share/lua/$abi/?.lua;$prefix/share/lua/$abi/?/init.lua;;" \
+        "$runner" "$root/tools/debian/tutorial.lua" "$root/docs/tutorial.md" $until
+)
+
 check_c_library() {
     flags=$(PKG_CONFIG_PATH="$prefix/lib/pkgconfig" pkg-config --cflags --libs sediment)
     ${CC:-cc} -o api "$root/spec/compat/v0.1/api.c" $flags
@@ -124,4 +136,6 @@ check_docs
 if [ "$method" = make ]; then
     check_c_library
     check_uninstall
+else
+    check_tutorial
 fi

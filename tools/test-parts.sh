@@ -96,6 +96,7 @@ choose_suite() {                          # choose_suite GROUP/DIRECTORY/NAME
         luajit/table/table_spec | luajit/table/direct_spec | luajit/table/shared_spec | \
         luajit/table/ordered_spec | luajit/table/expiry_spec | luajit/store/fork_spec | \
         luajit/queue/* | luajit/serde/* | luajit/table/json_read_spec | \
+        luajit/table/short_paths_spec | \
         luajit/store/handover_spec | luajit/recovery/file_size_limit_spec) suite=quick ;;
     *) suite=full ;;
     esac

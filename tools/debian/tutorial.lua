@@ -1,6 +1,6 @@
 -- Follows the tutorial in the current directory, as a user of the packages would: with the system's
 -- command, interpreter and nginx, and no module path. Fails if a command prints something else.
---     lua5.4 tutorial.lua tutorial.md
+--     lua5.4 tutorial.lua tutorial.md [--until-nginx]
 local NGINX = [[
 include /etc/nginx/modules-enabled/*.conf;
 user root;
@@ -47,8 +47,10 @@ local function run_session(block)
   sessions = sessions + 1
 end
 
+write("nginx.log", "")
 for kind, block in read(arg[1]):gmatch "```(%l+)(\n.-)```" do
   if kind == "lua" then write(block:match "%-%- (%S+)", block) end
+  if kind == "nginx" and arg[2] == "--until-nginx" then break end
   if kind == "nginx" then start_nginx(block) end
   if kind == "console" then run_session(block) end
 end
