@@ -24,6 +24,13 @@ local function window_key(finish, key) return ("w%013.0f%s"):format(finish, key)
 
 local function add(sum, record) return (sum or 0) + tonumber(record.value) end
 
+-- The values of k0 are large, so they stay decoded, and a failed reading has edited one.
+local function add_padded(value, record)
+  value = value or { 0, ("x"):rep(600) }
+  value[1] = add(value[1], record)
+  return value
+end
+
 local function script(commit_every, mixed_ttl)
   local sums, windows
   return {
@@ -36,14 +43,14 @@ local function script(commit_every, mixed_ttl)
       windows = assert(store:window("meter_open", {
         size_ms = SIZE, step_ms = STEP, grace_ms = GRACE, mixed_ttl = mixed_ttl,
         on_close = function(key, sum, _, finish)
-          assert(closed:append(window_key(finish, key), sum))
+          assert(closed:append(window_key(finish, key), key == "k0" and sum[1] or sum))
         end,
         on_late = function(record, key) assert(late:append(key, record.value)) end,
       }))
     end,
     on_record = function(record)
       assert(sums:incr(record.key, tonumber(record.value), { init = 0 }))
-      windows:add(record.key, record, add)
+      windows:add(record.key, record, record.key == "k0" and add_padded or add)
       if tonumber(record.value) % LAPSE == 0 then sums:incr "absent" end -- It fails, unchecked.
       assert(tonumber(record.value) > 0, "a negative reading")
     end,
@@ -113,6 +120,7 @@ local function contents(world)
   end
   got.sums, got.open = log("sums").values, log("open").values
   got.open.t = nil -- the settings
+  for key, text in pairs(got.open) do got.open[key] = text:match '^%[(%d+),"x+"%]$' or text end
   return got
 end
 
