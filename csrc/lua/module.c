@@ -168,7 +168,8 @@ static void add_functions(lua_State *L) {
     { "configs", sdml_configs }, { "check_topic", sdml_check_topic }, { "check_policy", sdml_check_policy }, { "check_topic_name", sdml_check_topic_name },
     { "catch_signals", core_catch_signals }, { "caught_signal", core_caught_signal },
     { "let_interrupt", core_let_interrupt }, { "make_folder", core_make_folder }, { "error", sdml_error }, { "digest", sdml_digest },
-    { "format", sdml_format }, { "record_digest", sdml_record_digest }, { NULL, NULL },
+    { "format", sdml_format }, { "record_digest", sdml_record_digest },
+    { "find_changes", sdml_find_changes }, { NULL, NULL },
   };
   sdml_functions(L, functions);
   sdml_add_checkpoints(L);

@@ -1,5 +1,6 @@
 -- A large value of a window stays decoded. A small one is encoded after each fold, so it is the
 -- oracle.
+local Random = require "lifecycle.random"
 local fixture = require "job.fixture"
 
 local function shown(value)
@@ -34,8 +35,8 @@ local function run(handle, padding, commit_every, count)
       local function add(edit)
         window:add("k", record, function(value, given)
           value = value or { padding = ("x"):rep(padding), sum = 0, list = {} }
-          if edit(value, given) == "delete" then return nil end
-          return value
+          local result = edit(value, given) or value
+          return result ~= "delete" and result or nil
         end)
       end
       handle(add, tonumber(record.value), record, store)
@@ -55,7 +56,7 @@ end
 
 local scratch, current = {}, nil
 
-local USUAL = {
+local CASES = {
   ["a fold fails halfway"] = function(add, n) add(plus(n, n % 3 == 0)) end,
   ["a record fails after two folds"] = function(add, n)
     add(plus(n))
@@ -88,9 +89,16 @@ local USUAL = {
     add(function(value, given) table.insert(value.list, given.value) end)
     assert(n % 5 > 0)
   end,
-}
-
-local UNUSUAL = {
+  ["a fold keeps a table that later folds change"] = function(add, n)
+    local sale = { count = n }
+    add(function(value)
+      if value["s" .. n % 7] then value["s" .. n % 7].count = value["s" .. n % 7].count + n end
+      value["s" .. n % 7] = value["s" .. n % 7] or sale
+      value.last = value["s" .. n % 7]
+    end)
+    sale.count = 0
+    assert(n ~= 15)
+  end,
   ["a result cannot be encoded"] = function(add, n) add(plus(n == 7 and 0 / 0 or n)) end,
   ["a number is the name of a member"] = function(add, n)
     add(function(value) value[-(n % 5) - 1] = n end)
@@ -124,33 +132,60 @@ local UNUSUAL = {
   end,
 }
 
+local KEYS = { "a", "b", "c", "a", "b", "c", 1, 2, 3, 0, 1.5, true }
+local ITEMS = { 1, 1.0, 2.5, "x", "\255", false, true, 2 ^ 60, 0 / 0, print, require("cjson").null }
+
+local function edit_randomly(value, random)
+  value.a = type(value.a) == "table" and value.a or { { 1, 2 }, { b = 1 } }
+  for _ = 1, random:int(1, 3) do
+    local t = value
+    for _ = 1, random:int(0, 6) do
+      local item = t[random:pick(KEYS)]
+      t = type(item) == "table" and item or t
+    end
+    local choice, key = random:int(1, 9), t[1] ~= nil and random:int(1, 4) or random:pick(KEYS)
+    if choice <= 4 then t[key] = random:pick(ITEMS) end
+    if choice == 5 then t[key] = nil end
+    if choice == 6 then t[key] = { [random:pick(KEYS)] = random:pick(ITEMS) } end
+    if choice == 7 then t[key] = t[random:pick(KEYS)] end
+    if choice == 8 then t[1], t[2] = t[2], t[1] end
+    if choice == 9 then return { padding = value.padding, sum = value.sum + 1, a = value.a } end
+  end
+end
+
 describe("a large value of a window", function()
   after_each(fixture.cleanup)
 
-  for _, cases in ipairs { USUAL, UNUSUAL } do
-    for name, handle in pairs(cases) do
-      it("has the results of a small one if " .. name, function()
-        local expected = run(handle, 0, 1000)
-        assert.matches("sum", expected[1])
-        for _, commit_every in ipairs { 1, 4, 1000 } do
-          local output, starts = run(handle, 600, commit_every)
-          assert.same(expected, output)
-          if cases == USUAL then assert.equal(1, starts) end
-        end
-      end)
+  local function compare(handle, count)
+    local expected = run(handle, 0, 1, count)
+    assert.matches("sum", expected[1])
+    for _, commit_every in ipairs { 4, 1000 } do
+      assert.same({ expected, 1 }, { run(handle, 600, commit_every, count) })
     end
   end
 
-  it("is not decoded for each record, and keeps a bounded number of records", function()
-    local seen, decoded, large = {}, 0, ("x"):rep(20000)
-    local output = run(function(add, n, record)
-      record.value = large
+  for name, handle in pairs(CASES) do
+    it("has the results of a small one if " .. name, function() compare(handle) end)
+  end
+
+  for seed = 1, tonumber(os.getenv "SEEDS" or 8) do
+    it("has them for random edits with seed " .. seed, function()
+      compare(function(add, n)
+        add(function(value) return edit_randomly(value, Random.new(seed * 1000 + n)) end)
+        assert(n % 11 > 0)
+      end, 120)
+    end)
+  end
+
+  it("is not decoded for each record", function()
+    local seen, decoded = {}, 0
+    local output = run(function(add, n)
       add(function(value)
         if not seen[value] then seen[value], decoded = true, decoded + 1 end
         value.sum = value.sum + n
       end)
     end, 600, 100000, 1000)
     assert.matches("sum=number 500500", output[1])
-    assert.is_true(decoded >= 18 and decoded < 400, decoded)
+    assert.is_true(decoded < 400, decoded)
   end)
 end)

@@ -123,8 +123,8 @@ end
 function committer.recover(run, message, code)
   if not run.storage then return false end
   if run.output then
-    local can_begin_again, lost_topic = run.output:recover(code)
-    if can_begin_again then return true end
+    local can_split, lost_topic = run.output:recover(code)
+    if can_split then return true end
     if lost_topic then message, code = lost_topic, "resync" end
   end
   run.interruption = message

@@ -134,7 +134,6 @@ end
 --- Whether there is output that only a commit makes visible.
 ---@return boolean
 function Output:has_output()
-  if self.windows.cache.entries[1] then return true end
   return has_writes(self.outbox) or next(self.state_topics.deleted) ~= nil
 end
 
@@ -219,7 +218,6 @@ end
 function Output:after_commit()
   local _, message, code = errors.catch(conditions.verify_committed, self.outbox)
   self.outbox:clear()
-  self.windows.cache:note_commit()
   self.length, self.bytes = 0, 0
   self.full, self.is_tight = math.max(self.full, self.least_full), false
   disk.after_commit(self)
@@ -248,13 +246,12 @@ function Output:roll_back()
 end
 
 --- Discards the output after any other failure. If a call's output did not fit because of earlier
---- output, the run can begin again, and then commits before that call. It also begins again
---- without the cache of its windows.
+--- output, the run can begin again, and then commits before that call.
 ---@param code string
----@return boolean can_begin_again
+---@return boolean can_split
 ---@return string? lost_topic why the job must start again
 function Output:recover(code)
-  local size, has_diverged = self.retry_at, self.windows.cache.has_diverged
+  local size = self.retry_at
   self.full, self.is_tight = size or self.full, size ~= nil
   discard(self)
   local _, reason, outcome
@@ -264,7 +261,7 @@ function Output:recover(code)
   if outcome == "policy" then errors.fail(outcome, reason) end
   self.state_topics.marks = {}
   if outcome == "resync" then return false, reason end
-  return size ~= nil or has_diverged
+  return size ~= nil
 end
 
 -- ---- the script's functions ----
@@ -295,7 +292,7 @@ end
 ---@return function
 function Output:wrap_on_record(on_record)
   local outbox, borrowed, windows = self.outbox, self.outbox.borrowed, self.windows
-  local has_key, notify, cache = self.run.script.key ~= nil, self.run.notify, windows.cache
+  local has_key, notify = self.run.script.key ~= nil, self.run.notify
   return function(record, state)
     local bytes = outbox.bytes
     if bytes >= self.full or self.retry_at or windows.is_due then stop_for_commit(self) end
@@ -304,7 +301,8 @@ function Output:wrap_on_record(on_record)
     if outbox.unchecked then unchecked_errors.report(outbox, notify) end
     if borrowed.short then borrowed:end_call() end
     outbox.edit_count, outbox.may_edit = 0, not (outbox.has_callbacks or has_key)
-    windows.headers, cache.index = record.headers or false, cache.index + 1
+    windows.headers = record.headers or false
+    if windows.list[1] then windows.cache:begin_record() end
     outbox.has_new_write = false
     on_record(record, state)
     if outbox.has_new_write or outbox.edit_count > 0 then self.history.wrote = true end
@@ -315,9 +313,9 @@ end
 --- Is called when that function has raised. Returns whether the record has failed.
 ---@return boolean
 function Output:undo_record()
+  coalescing.undo(self.outbox)
   local has_failed = not self.stopped
   if has_failed then self.windows.cache:undo_record() end
-  coalescing.undo(self.outbox)
   if has_failed then self.outbox:truncate(self.length, self.bytes) end
   self.stopped = false
   collect_history(self) -- An inexact replay is no failure of the record.
@@ -328,6 +326,7 @@ end
 --- Calls one on_close. Returns false if there was none to call.
 ---@return boolean
 function Output:close_window()
+  self.windows.cache:flush()
   self.bytes = self.outbox.bytes
   self.outbox.borrowed:end_call()
   return self.windows:close_next()

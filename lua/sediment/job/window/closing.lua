@@ -28,7 +28,7 @@ local ORPHANED = "topic '%s' has windows, but group '%s' has no commits, so reco
 ---@field list table[]
 ---@field cache sediment.window.value_cache
 ---@field has_begun boolean `init` has returned
----@field is_due boolean before the next record, windows may have to close or the cache be flushed
+---@field is_due boolean some windows may be complete, and must close before the next record
 ---@field headers? table[]|false of the last input record
 ---@field clock number the latest reading of the store's clock
 ---@field try function the script's method, which a host may wrap
@@ -42,7 +42,7 @@ Set.__index = Set
 function Set.new(run, outbox)
   local self = { run = run, outbox = outbox, list = {}, has_begun = false, is_due = false }
   self.clock, self.try = -math.huge, run.script.try
-  self.cache = ValueCache.new(self)
+  self.cache = ValueCache.new(outbox)
   return setmetatable(self, Set)
 end
 
@@ -170,7 +170,6 @@ end
 --- Calls one on_close, or else clears `is_due` and returns false.
 ---@return boolean
 function Set:close_next()
-  self.cache:flush()
   for _, window in ipairs(self.list) do
     local may_have = window.is_due or window.closing[window.at]
     if may_have and close_one(self, window) then return true end

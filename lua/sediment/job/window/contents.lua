@@ -22,6 +22,7 @@ local OBSOLETE = ',"expiring":"[%w._,-]+"}$' -- Release 0.4.0 may have written t
 -- Release 0.4.0 would emit the windows after the watermark again, but it rejects this header.
 local REWOUND = '{"rewound":true,'
 local EMITTED = "sediment.emitted"
+local NO_OPTIONS = {}
 local DIGITS = 13
 local EDITED = "add: fold has changed the record, which other windows and on_late get too; " ..
   "change a copy, or change it before add"
@@ -129,13 +130,11 @@ local function store(self, key, entry, ...)
   local value, problem = ...
   if value == nil and problem ~= nil then usage.raise("add: fold failed: " .. tostring(problem)) end
   if value == nil then return self:write(key, nil) end
-  if entry then
-    entry.value, entry.is_folding = value, false
-    return
-  end
+  if entry and self.cache:accept(entry, value) then return end
   local ok, text = pcall(self.encode, value)
   if not ok then usage.reject("add", 3, "the result of fold: " .. check.bare(text)) end
-  self:write(key, text)
+  -- With options, the write is a new one, which the cache can tell from the one that it has read.
+  self:write(key, text, self.cached[key] and NO_OPTIONS)
 end
 
 --- A value goes through its format, so that a fold sees the same one with or without a commit.
@@ -149,13 +148,8 @@ function Contents:fold(finish, key, fold, record)
   conditions.note(self.table, key)
   local entry, text = self.cache:find(self, key)
   local list, length = record_edits.snapshot(record)
-  if entry then
-    self.cache:begin_fold(entry, fold, record, list, length)
-    store(self, key, entry, fold(entry.value, record))
-  else
-    store(self, key, nil, fold(text and self.decode(text, key, -1, -1), record))
-    record_edits.release(list)
-  end
+  local value = entry and entry.value.root or text and self.decode(text, key, -1, -1)
+  store(self, key, entry, fold(value, record))
   if not record_edits.is_unchanged(list, length) then self.table.outbox:fail(EDITED) end
 end
 
