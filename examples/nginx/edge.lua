@@ -18,7 +18,11 @@ function edge.open(directory)
     partitions = 4, segment_bytes = "64MiB",
     retention_ms = "1d", retention_bytes = "1GiB", retention_groups = id,
   }))
-  assert(store:topic("config", { cleanup_policy = "compact", segment_ms = "1d" }))
+  -- It must accept whatever the cluster has, even while this machine's clock is behind.
+  assert(store:topic("config", {
+    cleanup_policy = "compact", segment_ms = "1d",
+    max_message_bytes = "17MiB", message_timestamp_after_max_ms = "36500d",
+  }))
   config = assert(store:kv("config", { follow = true }))
 
   assert(sediment.mirror { source = store, target = cluster, topic = "requests", source_id = id })
