@@ -99,6 +99,19 @@ local CASES = {
     sale.count = 0
     assert(n ~= 15)
   end,
+  ["the script keeps the argument of a fold that returns a new table"] = function(add, n, _, store)
+    local old
+    add(function(value)
+      old = value
+      return { padding = value.padding, sum = value.sum + n }
+    end)
+    assert(store:topic("out"):append("old", old.sum))
+  end,
+  ["the script reads the windows' topic"] = function(add, n, _, store)
+    local open = assert(store:kv("w", { format = "json" }))
+    add(plus(n))
+    assert(store:topic("out"):append("early", select(2, open:ceiling "w").sum))
+  end,
   ["a result cannot be encoded"] = function(add, n) add(plus(n == 7 and 0 / 0 or n)) end,
   ["a number is the name of a member"] = function(add, n)
     add(function(value) value[-(n % 5) - 1] = n end)

@@ -43,8 +43,8 @@ function Tracked.new(root)
   return setmetatable({ root = root, nodes = nodes, changes = {}, log = {}, length = 0 }, Tracked)
 end
 
-local function changes_of(self, root)
-  return self.changes, find_changes(self.nodes, self.changes, root, self.nodes[self.root])
+local function changes_of(self)
+  return self.changes, find_changes(self.nodes, self.changes, self.root, self.nodes[self.root])
 end
 
 local function count_change(node, key, value)
@@ -60,7 +60,7 @@ end
 --- Takes back the edits that were not accepted.
 function Tracked:restore()
   repeat -- A table that returns to its place may have edits of its own.
-    local changes, length = changes_of(self, self.root)
+    local changes, length = changes_of(self)
     for i = 1, length, 3 do
       local node, key = changes[i], changes[i + 1]
       debug.setmetatable(node.table, node[3])
@@ -121,15 +121,13 @@ local function convert(self, length, codec)
   return bytes + #text
 end
 
---- Makes `root` what the result of a fold would read back as, and returns by how many bytes its
---- encoding may have grown. For an unusual result, it returns nil and changes nothing.
----@param result any
+--- Makes `root` what it would read back as, and returns by how many bytes its encoding may have
+--- grown. For an unusual edit, it returns nil and changes nothing.
 ---@param codec { encode: function, decode: function }
 ---@param room number the most that it may grow
 ---@return integer?
-function Tracked:accept(result, codec, room)
-  if type(result) ~= "table" then return nil end
-  local changes, length = changes_of(self, result)
+function Tracked:accept(codec, room)
+  local changes, length = changes_of(self)
   local bytes = length == 0 and 0 or convert(self, length, codec)
   if not bytes or bytes > room then return nil end
   local log = self.log
@@ -138,7 +136,6 @@ function Tracked:accept(result, codec, room)
     log[n + 1], log[n + 2], log[n + 3], self.length = node, key, node[1][key], n + 3
     set(node, key, changes[i + 2])
   end
-  if not rawequal(result, self.root) then self:restore() end
   return bytes
 end
 

@@ -16,6 +16,7 @@ local GROWTH_MAX = 4 -- Growth is overestimated, so a value is written at this m
 ---@field limit number of `bytes`
 ---@field loaded_at integer with `used_at`, the index of an input record
 ---@field used_at integer
+---@field is_replaced? boolean a fold has returned another value, so tracking the key gains nothing
 ---@field is_dirty boolean a fold has had the value, and its result was not accepted
 
 ---@class sediment.window.value_cache
@@ -55,10 +56,20 @@ local function encode(entry)
   return entry.contents.encode(entry.value.root)
 end
 
+-- Whether the script has opened the windows' topic as a table too, which must show each write.
+local function is_read_by_script(self, contents)
+  local count = 0
+  for _, name in pairs(self.outbox.tables) do
+    if name == contents.table.name then count = count + 1 end
+  end
+  return count > 1
+end
+
 -- A value that changes only once in a commit would gain nothing, so it must have been written.
 local function load(self, contents, key, text)
   local version = last_write(contents, key)
   if not (version and version.size) or version.size > room(self) then return nil end
+  if is_read_by_script(self, contents) then return nil end
   local value = Tracked.new(contents.decode(text, key, -1, -1))
   if not value then return nil end
   local entry = {
@@ -91,6 +102,7 @@ function Cache:find(contents, key)
   local text = contents.table.view:get(key)
   if not self.outbox.may_edit then return nil, text end
   if entry then
+    if entry.is_replaced then return nil, text end
     if entry.used_at == self.index then return nil, text end -- The record may still fail.
     remove(self, entry)
     grow(self, -entry.bytes)
@@ -104,9 +116,10 @@ end
 ---@param result any
 ---@return boolean
 function Cache:accept(entry, result)
-  if not is_latest(entry) then return false end
+  entry.is_replaced = not rawequal(result, entry.value.root)
+  if entry.is_replaced or not is_latest(entry) then return false end
   local most = math.min(entry.limit - entry.bytes, room(self))
-  local bytes = entry.value:accept(result, entry.contents, most)
+  local bytes = entry.value:accept(entry.contents, most)
   if not bytes then return false end
   entry.bytes, entry.is_dirty, self.outbox.has_new_write = entry.bytes + bytes, false, true
   grow(self, bytes)
