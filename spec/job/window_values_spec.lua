@@ -172,8 +172,8 @@ describe("a large value of a window", function()
   local function compare(handle, count)
     local expected = run(handle, 0, 1, count)
     assert.matches("sum", expected[1])
-    for _, commit_every in ipairs { 4, 1000 } do
-      assert.same({ expected, 1 }, { run(handle, 600, commit_every, count) })
+    for commit_every, padding in pairs { [4] = 20000, [1000] = 600 } do
+      assert.same({ expected, 1 }, { run(handle, padding, commit_every, count) })
     end
   end
 
@@ -200,5 +200,14 @@ describe("a large value of a window", function()
     end, 600, 100000, 1000)
     assert.matches("sum=number 500500", output[1])
     assert.is_true(decoded < 400, decoded)
+  end)
+
+  it("is not committed for each record if it is larger than a usual commit", function()
+    local writes
+    run(function(add, n)
+      add(plus(n))
+      writes = fixture.store:topic("w"):latest()
+    end, 600000, 100000, 200)
+    assert.is_true(writes < 100, writes)
   end)
 end)

@@ -134,16 +134,22 @@ end
 --- Whether there is output that only a commit makes visible.
 ---@return boolean
 function Output:has_output()
+  if self.windows.cache.bytes > 0 then return true end
   return has_writes(self.outbox) or next(self.state_topics.deleted) ~= nil
+end
+
+-- Each commit writes the cached window values whole, so they get more room than the usual 1 MiB.
+local function counted_bytes(self)
+  if self.full ~= size_limits.TABLE_JOB then return self.outbox.bytes end
+  return self.outbox.bytes - math.min(self.windows.cache.bytes, size_limits.LEAST)
 end
 
 --- Coalescing may make room instead, unless a call is known to need the whole transaction.
 ---@return boolean
 function Output:must_commit()
-  local outbox = self.outbox
-  if outbox.bytes < self.full then return self.retry_at ~= nil end
-  coalescing.apply(outbox)
-  return outbox.bytes >= self.full / 2 or self.retry_at ~= nil or self.is_tight == true
+  if counted_bytes(self) < self.full then return self.retry_at ~= nil end
+  coalescing.apply(self.outbox)
+  return counted_bytes(self) >= self.full / 2 or self.retry_at ~= nil or self.is_tight == true
 end
 
 --- Calls the callbacks of append_async, and raises if a failure has gone unreported.
@@ -295,7 +301,8 @@ function Output:wrap_on_record(on_record)
   local has_key, notify = self.run.script.key ~= nil, self.run.notify
   return function(record, state)
     local bytes = outbox.bytes
-    if bytes >= self.full or self.retry_at or windows.is_due then stop_for_commit(self) end
+    local is_full = bytes >= self.full and counted_bytes(self) >= self.full
+    if is_full or self.retry_at or windows.is_due then stop_for_commit(self) end
     self.length, self.bytes, self.index = outbox.length, bytes, self.index + 1
     if self.is_done and not outbox.is_muted then self.is_done = false end
     if outbox.unchecked then unchecked_errors.report(outbox, notify) end

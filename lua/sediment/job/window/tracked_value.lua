@@ -87,6 +87,11 @@ local function keeps_kind(node, key, value, count)
   return (key <= count) == (value ~= nil)
 end
 
+local function name_bytes(name)
+  if name:find '[%c"\\]' then return ESCAPED_BYTES * (#name + 1) end
+  return #name + ESCAPED_BYTES
+end
+
 -- Returns the new values and the size of the new names, or nil for an unusual change.
 local function new_members(changes, length)
   local counts, values, bytes = {}, {}, 0
@@ -99,7 +104,7 @@ local function new_members(changes, length)
     if type(value) == "cdata" then return nil end -- A NULL pointer equals nil.
     if not keeps_kind(node, key, value, counts[node]) then return nil end
     local is_new_name = type(key) == "string" and node[1][key] == nil
-    if is_new_name then bytes = bytes + ESCAPED_BYTES * (#key + 1) end
+    if is_new_name then bytes = bytes + name_bytes(key) end
     values[#values + 1] = value
   end
   return values, bytes

@@ -4,19 +4,23 @@ local Tracked = require "sediment.job.window.tracked_value"
 local size_limits = require "sediment.job.output.size_limits"
 
 local LARGE_BYTES = 512 -- A smaller value is cheap to encode.
+local HUGE_BYTES = 16384 -- Writing a few such values first would fill a commit.
+local FEW_FOLDS, PAUSE_FOLDS = 4, 50 -- Tracking that ends so soon has cost more than it has saved.
+local FRAMING = 128 -- more than the outbox adds to a record
 local GROWTH_MAX = 4 -- Growth is overestimated, so a value is written at this many times its size.
 
 ---@class sediment.window.cached_value
 ---@field contents sediment.window.contents
 ---@field key string
----@field version sediment.job.version the key's last write; a later one replaces this value
+---@field version? sediment.job.version the key's last write; a later one replaces this value
 ---@field value sediment.window.tracked_value
 ---@field bytes integer at least the size of its record
 ---@field bytes_before? integer the same before the record `used_at`
 ---@field limit number of `bytes`
 ---@field loaded_at integer with `used_at`, the index of an input record
 ---@field used_at integer
----@field is_replaced? boolean a fold has returned another value, so tracking the key gains nothing
+---@field folds integer how many were accepted
+---@field pause integer for how many more the key is not tracked again
 ---@field is_dirty boolean a fold has had the value, and its result was not accepted
 
 ---@class sediment.window.value_cache
@@ -65,17 +69,18 @@ local function is_read_by_script(self, contents)
   return count > 1
 end
 
--- A value that changes only once in a commit would gain nothing, so it must have been written.
+-- A value that changes only once in a commit would gain nothing, so most are written first.
 local function load(self, contents, key, text)
-  local version = last_write(contents, key)
-  if not (version and version.size) or version.size > room(self) then return nil end
+  local version, bytes = last_write(contents, key), #key + #text + FRAMING
+  if not version and #text < HUGE_BYTES then return nil end
+  if bytes > room(self) or self.outbox.is_muted then return nil end
   if is_read_by_script(self, contents) then return nil end
   local value = Tracked.new(contents.decode(text, key, -1, -1))
   if not value then return nil end
   local entry = {
-    contents = contents, key = key, version = version, value = value, bytes = version.size,
-    limit = math.min(GROWTH_MAX * version.size, contents.table.target.safe_bytes),
-    loaded_at = self.index, used_at = self.index, is_dirty = true,
+    contents = contents, key = key, version = version, value = value, bytes = bytes,
+    limit = math.min(GROWTH_MAX * bytes, contents.table.target.safe_bytes),
+    loaded_at = self.index, used_at = self.index, is_dirty = true, folds = 0, pause = PAUSE_FOLDS,
   }
   contents.cached[key], self.entries[entry] = entry, true
   grow(self, entry.bytes)
@@ -102,7 +107,8 @@ function Cache:find(contents, key)
   local text = contents.table.view:get(key)
   if not self.outbox.may_edit then return nil, text end
   if entry then
-    if entry.is_replaced then return nil, text end
+    entry.pause = entry.pause - 1
+    if entry.folds < FEW_FOLDS and entry.pause > 0 then return nil, text end
     if entry.used_at == self.index then return nil, text end -- The record may still fail.
     remove(self, entry)
     grow(self, -entry.bytes)
@@ -116,12 +122,12 @@ end
 ---@param result any
 ---@return boolean
 function Cache:accept(entry, result)
-  entry.is_replaced = not rawequal(result, entry.value.root)
-  if entry.is_replaced or not is_latest(entry) then return false end
+  if not rawequal(result, entry.value.root) or not is_latest(entry) then return false end
   local most = math.min(entry.limit - entry.bytes, room(self))
   local bytes = entry.value:accept(entry.contents, most)
   if not bytes then return false end
   entry.bytes, entry.is_dirty, self.outbox.has_new_write = entry.bytes + bytes, false, true
+  entry.folds = entry.folds + 1
   grow(self, bytes)
   return true
 end
