@@ -37,10 +37,11 @@ local function remove_stores() os.execute(("rm -rf %s*"):format(DIRECTORY)) end
 local function measure(workload)
   local name, release = workload:match "^([^@]*)@?(.*)"
   local process = name:match "^process (.*)"
-  if not process then remove_stores() end
+  if not (process or name:find "^roll") then remove_stores() end -- Those take long to create.
   local command = "eval \"$(sh '%s/tools/env.sh' %s)\"; %s bench/ratios/%s.lua %s %s"
   local pipe = assert(io.popen(command:format(TREES[release], lua, lua,
-    process and "processes" or "workloads", DIRECTORY .. release, process or name)))
+    process and "processes" or "workloads", DIRECTORY .. workload:gsub("%W", ""),
+    process or name)))
   local figure = tonumber(pipe:read "*a")
   pipe:close()
   return assert(figure, workload .. " has failed")

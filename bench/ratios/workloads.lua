@@ -127,7 +127,7 @@ end
 
 function workloads.roll()
   local topic = assert(store:topic("t", { segment_index_bytes = 1024 }))
-  for _ = 1, number do assert(topic:append("k", VALUE) and topic:roll()) end
+  for _ = topic:latest() + 1, number do assert(topic:append("k", VALUE) and topic:roll()) end
   assert(topic:flush())
   return assert(io.popen(("%s %s %s rolls"):format(arg[-1], arg[0], directory))):read "*n"
 end
