@@ -210,4 +210,13 @@ describe("a large value of a window", function()
     end, 600000, 100000, 200)
     assert.is_true(writes < 100, writes)
   end)
+
+  it("is not buffered once for each of a record's many folds", function()
+    local output = run(function(add)
+      for _ = 1, 100 do
+        add(function(value) return { padding = value.padding, sum = value.sum + 1 } end)
+      end
+    end, 100000, 1000, 1)
+    assert.matches("sum=number 100", output[1])
+  end)
 end)

@@ -134,7 +134,7 @@ local function store(self, key, entry, ...)
   local ok, text = pcall(self.encode, value)
   if not ok then usage.reject("add", 3, "the result of fold: " .. check.bare(text)) end
   -- With options, the write is a new one, which the cache can tell from the one that it has read.
-  self:write(key, text, self.cached[key] and NO_OPTIONS)
+  self:write(key, text, self.cache:has(self, key) and NO_OPTIONS or nil)
 end
 
 --- A value goes through its format, so that a fold sees the same one with or without a commit.

@@ -73,7 +73,7 @@ end
 local function load(self, contents, key, text)
   local version, bytes = last_write(contents, key), #key + #text + FRAMING
   if not version and #text < HUGE_BYTES then return nil end
-  if bytes > room(self) or self.outbox.is_muted then return nil end
+  if bytes > room(self) or self.bytes > size_limits.LEAST or self.outbox.is_muted then return nil end
   if is_read_by_script(self, contents) then return nil end
   local value = Tracked.new(contents.decode(text, key, -1, -1))
   if not value then return nil end
@@ -95,6 +95,15 @@ local function use(self, entry)
   if entry.is_dirty or not self.outbox.may_edit then return nil, encode(entry) end
   entry.is_dirty = true
   return entry
+end
+
+--- Whether it has the key's present value.
+---@param contents sediment.window.contents
+---@param key string
+---@return boolean
+function Cache:has(contents, key)
+  local entry = contents.cached[key]
+  return self.entries[entry] ~= nil and is_latest(entry)
 end
 
 --- Returns the entry whose value a fold may edit, or else nil and the key's encoded value.
