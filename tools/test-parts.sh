@@ -78,8 +78,8 @@ choose_suite() {                          # choose_suite GROUP/DIRECTORY/NAME
     lua5.5/command/command_spec | lua5.5/command/run_spec) suite=full ;;
     lua5.5/command/* | lua5.5/table/*model_spec | lua5.5/table/*property_spec | \
         lua5.5/table/reclaim_crash_spec | lua5.5/table/expiry_resources_spec) suite=repeats ;;
-    # These need more tools, or compile old releases.
-    */operations/* | */hosts/* | */compat/upgrade_spec) suite=full ;;
+    # These need more tools.
+    */operations/* | */hosts/*) suite=full ;;
     # These flip every byte of a store, load the demo's rates, or test the tests.
     */recovery/base_offset_spec | */recovery/*damage_spec | */rates_spec | \
         */lifecycle/harness_spec | */project/runner_spec | */project/tools_spec) suite=full ;;
@@ -87,6 +87,12 @@ choose_suite() {                          # choose_suite GROUP/DIRECTORY/NAME
     */interop/kafka_scripts_spec | */table/ordered_model_spec | */table/shared_build_spec | \
         */log/oversize_spec | */log/many_segments_spec | */command/memory_spec | \
         */lifecycle/lifecycle_spec) suite=full ;;
+    # These start many processes or wait for servers, and would take the suite past five minutes.
+    */compat/* | */deployment/* | */s3/* | */project/docs_examples_spec | */mirror/configs_spec | \
+        */nginx/wait_spec | */nginx/*timers_spec | */nginx/examples_spec | */queue/losses_spec | \
+        */tiering/nonblocking_spec | */command/overdue_spec | */command/job_replay_spec | \
+        */table/reclaim_crash_spec | */table/expiry_resources_spec | */project/lint_spec)
+        suite=full ;;
     lua5.4/*) suite=quick ;;
     # The quick suite repeats on LuaJIT only what has FFI paths or other code of its own there.
     luajit/*model_spec) suite=full ;;
@@ -95,7 +101,7 @@ choose_suite() {                          # choose_suite GROUP/DIRECTORY/NAME
         luajit/log/compiled_spec | luajit/log/append_async_spec | luajit/transaction/* | \
         luajit/table/table_spec | luajit/table/direct_spec | luajit/table/shared_spec | \
         luajit/table/ordered_spec | luajit/table/expiry_spec | luajit/store/fork_spec | \
-        luajit/queue/* | luajit/serde/* | luajit/table/json_read_spec | \
+        luajit/queue/queue_spec | luajit/serde/* | luajit/table/json_read_spec | \
         luajit/table/short_paths_spec | \
         luajit/store/handover_spec | luajit/recovery/file_size_limit_spec) suite=quick ;;
     *) suite=full ;;
