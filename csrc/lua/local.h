@@ -135,6 +135,7 @@ void sdml_add_events(lua_State *L); /* to the table on top */
 
 /* ---- transaction/ ---- */
 void sdml_add_transactions(lua_State *L); /* to the table on top */
+void sdml_add_direct_transactions(lua_State *L);
 
 /* ---- wait.c ---- */
 int sdml_wait_any(lua_State *L);    /* core.wait_any */

@@ -177,6 +177,7 @@ static void add_functions(lua_State *L) {
   sdml_add_haproxy(L);
   sdml_add_sources(L);
   sdml_add_transactions(L);
+  sdml_add_direct_transactions(L);
   sdml_add_json_text(L);
   sdml_add_decoder(L);
   sdml_add_json_read(L);

@@ -367,7 +367,6 @@ void sdml_add_transactions(lua_State *L) {
                                      {NULL, NULL}};
   static const luaL_Reg meta[] = {{"__gc", buffer_gc}, {NULL, NULL}};
   sdml_functions(L, functions);
-  sdml_add_direct_transactions(L);
   sdml_class(L, SDML_TRANSACTION, methods, meta);
   lua_setfield(L, -2, "transaction_methods");
 }

@@ -52,6 +52,4 @@ int sdml_ffi_transaction_put_number(const sdml_transaction *b, sdml_map *m, bool
 double sdml_ffi_transaction_incr(const sdml_transaction *b, sdml_map *m, bool is_kv,
                                  const char *key, size_t key_size, double step, double init);
 
-void sdml_add_direct_transactions(lua_State *L); /* to the table on top */
-
 #endif

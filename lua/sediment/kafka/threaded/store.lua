@@ -1,5 +1,5 @@
--- A store on a Kafka cluster in nginx: the contract of `sediment`, where what waits for the cluster yields. docs/host-reference.md has it phase
--- by phase.
+-- A store on a Kafka cluster in nginx: the contract of `sediment`, where what waits for the cluster yields. docs/host-reference.md has it
+-- phase by phase.
 --
 -- All but append_async waits for the network, so all but that is refused where nginx can neither yield nor block. What waits is done by
 -- agents (agents.lua). Appends go out by a producer of this process's own: librdkafka's threads send them, and their reports are fetched by
