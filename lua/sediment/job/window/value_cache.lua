@@ -73,8 +73,8 @@ end
 local function load(self, contents, key, text)
   local version, bytes = last_write(contents, key), #key + #text + FRAMING
   if not version and #text < HUGE_BYTES then return nil end
-  if bytes > room(self) or self.bytes > size_limits.LEAST or self.outbox.is_muted then return nil end
-  if is_read_by_script(self, contents) then return nil end
+  if bytes > room(self) or self.bytes > size_limits.LEAST then return nil end
+  if self.outbox.is_muted or is_read_by_script(self, contents) then return nil end
   local value = Tracked.new(contents.decode(text, key, -1, -1))
   if not value then return nil end
   local entry = {
