@@ -33,10 +33,21 @@ function real.broker(command, ...)
   end
 end
 
+-- Each try has a new client, because a recent librdkafka may never connect again once all brokers
+-- were fenced (its issue 5301).
+local function create_topic(name)
+  local store, message, code = sediment.open(real.PATH)
+  if not store then return nil, message, code end
+  local topic, why, its_code = store:topic(name, {})
+  store:close()
+  return topic, why, its_code
+end
+
 --- Returns once the cluster creates topics and commits a transaction, and its group coordinator
 --- has loaded. A broker that was away answers before that, and is fenced at first.
 function real.await_service()
   local name = real.fresh "probe"
+  patient(create_topic, name)
   local store = patient(sediment.open, real.PATH, { transactional_id = name })
   local topic = patient(store.topic, store, name, {})
   patient(store.transaction, store, function(tx) tx:append(topic, "k", "v") end)
