@@ -144,3 +144,7 @@ for _, kind in ipairs(arg[2] and {} or { "backlog", "delayed", "retries" }) do
     { "A thousand", "beside", kind, 1000 }, { "A million", "beside", kind, 1000000 },
   })
 end
+compare("Beside a backlog, on " .. OTHER_LUA, {
+  { "A thousand", "beside", "backlog", 1000, lua = OTHER_LUA },
+  { "A million", "beside", "backlog", 1000000, lua = OTHER_LUA },
+})
