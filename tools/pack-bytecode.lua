@@ -30,6 +30,8 @@ local function body_of(text)
   return dump:sub(1, #head) == head and dump:sub(#head + 1) or ""
 end
 
+-- Table constructors from a dump of LuaJIT are slower, which cost consumers 40% more time.
+assert(not rawget(_G, "jit"), "LuaJIT runs faster from the text")
 assert(has_separate_head(), "unknown layout of bytecode")
 local text_sizes, sizes, bodies = {}, {}, {}
 for line in io.lines() do

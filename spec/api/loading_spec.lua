@@ -90,8 +90,8 @@ describe("loading", function()
       local sources, modules = core.open_sources(directory, ".lua")
       print((select(2, core.load_source(sources, modules["sediment.table.kv"], directory, ".lua"))))
     ]]
-    -- Those modules have none: Lua 5.5 has another layout, and a sanitizer its own interpreter.
-    if _VERSION == "Lua 5.5" or module:find("__asan_init", 1, true) then return end
+    -- Those modules have none (tools/pack-bytecode.lua). A sanitizer has its own interpreter.
+    if jit or _VERSION == "Lua 5.5" or module:find("__asan_init", 1, true) then return end
 
     it("is used as long as the file has the same text", function()
       assert.equal("true\n", run(LOAD_KV))
@@ -109,7 +109,6 @@ describe("loading", function()
         .. LOAD_KV .. REQUIRE .. USE_EVERYTHING))
     end)
 
-    -- LuaJIT dumps the keys of a constant table in any order.
     it("equals the compiled file, with its name and lines, under a path of any length", function()
       assert.equal("", run [[
         local core = require "sediment.core"
@@ -121,7 +120,7 @@ describe("loading", function()
             local path = debug.getinfo(chunk, "S").source:sub(2)
             local embedded, compiled = string.dump(chunk), string.dump(assert(loadfile(path)))
             assert(path:find(directory, 1, true) == 1, path)
-            assert(embedded == compiled or jit and #embedded == #compiled, name)
+            assert(embedded == compiled, name)
           end
         end
       ]])
