@@ -56,7 +56,7 @@ function claims.enter(life, attempt, scheduler)
   if not life.attempts then
     life.attempts, life.runs, life.open_runs = setmetatable({}, WEAK), 0, 0
   end
-  local thread, attempts, serial = coroutine.running() or true, life.attempts, life.runs + 1
+  local thread, attempts, serial = running(), life.attempts, life.runs + 1
   local outer, request_of = attempts[thread], scheduler and scheduler.host.request or false
   attempts[thread] = attempt
   life.runs = serial
