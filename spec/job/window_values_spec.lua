@@ -112,6 +112,11 @@ local CASES = {
     add(plus(n))
     assert(store:topic("out"):append("early", select(2, open:ceiling "w").sum))
   end,
+  ["the script edits the value after its fold"] = function(add, n)
+    local kept
+    add(function(value) kept, value.sum = value, value.sum + n end)
+    kept.sum = kept.sum + 100
+  end,
   ["a result cannot be encoded"] = function(add, n) add(plus(n == 7 and 0 / 0 or n)) end,
   ["a number is the name of a member"] = function(add, n)
     add(function(value) value[-(n % 5) - 1] = n end)

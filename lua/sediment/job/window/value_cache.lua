@@ -93,6 +93,7 @@ local function use(self, entry)
     entry.used_at, entry.bytes_before = self.index, entry.bytes
   end
   if entry.is_dirty or not self.outbox.may_edit then return nil, encode(entry) end
+  entry.value:restore() -- The script may have kept the value, and edited it since the last fold.
   entry.is_dirty = true
   return entry
 end
