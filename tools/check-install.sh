@@ -104,13 +104,21 @@ check_docs() {
     ! grep -F '](../' "$manual"/*.md || fail 'the manual links to files that are not installed'
 }
 
+# The workers write to their store while they exit. The master removes its pid file after that.
+stop_nginx() {
+    [ -s nginx.pid ] || return 0
+    pid=$(cat nginx.pid)
+    kill "$pid"
+    while [ -e nginx.pid ] && kill -0 "$pid" 2> /dev/null; do sleep 0.1; done
+}
+
 # The tutorial's lua5.4 becomes this interpreter. Only a rock for LuaJIT can serve its nginx.
 check_tutorial() (
     mkdir tutorial && cd tutorial
     runner=$(command -v "${LUA54:-lua5.4}") until=--until-nginx
     ln -s "$(command -v "$lua")" lua5.4
     if [ "$abi:$(id -u)" = 5.1:0 ] && ls /etc/nginx/modules-enabled/*lua.conf; then until=''; fi
-    trap '[ ! -s nginx.pid ] || kill "$(cat nginx.pid)"' EXIT
+    trap stop_nginx EXIT
     PATH=$PWD:$prefix/bin:$PATH LUA_CPATH="$prefix/lib/lua/$abi/?.so;;" \
         LUA_PATH="$prefix/share/lua/$abi/?.lua;$prefix/share/lua/$abi/?/init.lua;;" \
         "$runner" "$root/tools/debian/tutorial.lua" "$root/docs/tutorial.md" $until
