@@ -23,6 +23,7 @@ local DECLINED = { unauthorized = true, policy = true, unsupported = true }
 ---@field name string
 ---@field notify fun(message: string)
 ---@field keeps_time? boolean
+---@field local_store? sediment.store a cluster's handles outlive their topic, so it has none
 ---@field unflushed? boolean
 local Queue = {}
 Queue.__index = Queue
@@ -65,10 +66,18 @@ function Queue:grow_and_send(letter)
   return nil, why, code
 end
 
+--- An operator may have cleared the letters by deleting their topic.
+---@private
+function Queue:reopen_if_deleted()
+  if not self.local_store or select(3, self.topic:partitions()) ~= "unknown_topic" then return end
+  self.topic = errors.must(self.local_store:topic(self.name, {}))
+end
+
 ---@param record table as consumer:poll returns it
 ---@param message string the script's error
 ---@return true
 function Queue:append(record, message)
+  self:reopen_if_deleted()
   local extra = { self.keeps_time and dead_letter.timestamp(record) or nil }
   local function compose(text, minimal) return dead_letter.compose(record, text, minimal, extra) end
   local sent, why, code = self:send(compose(message))
@@ -91,7 +100,9 @@ end
 
 --- Makes the letters durable, so that no commit survives a power failure without them.
 function Queue:flush()
-  if self.unflushed then errors.must(self.topic:flush()) end
+  if not self.unflushed then return end
+  self:reopen_if_deleted()
+  errors.must(self.topic:flush())
   self.unflushed = false
 end
 

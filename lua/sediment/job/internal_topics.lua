@@ -36,7 +36,9 @@ end
 ---@return sediment.dead_letters
 function internal_topics.dead_letters(run, name)
   if run.is_cluster then must(cluster().define(run.options.store, name, {})) end
-  return dead_letters.open(run.script_store, name, run.notify, run.script.exactly_once)
+  local queue = dead_letters.open(run.script_store, name, run.notify, run.script.exactly_once)
+  if not run.is_cluster then queue.local_store = run.script_store end
+  return queue
 end
 
 return internal_topics
