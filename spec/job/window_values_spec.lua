@@ -1,6 +1,7 @@
 -- A large value of a window stays decoded. A small one is encoded after each fold, so it is the
 -- oracle.
 local Random = require "lifecycle.random"
+local Tracked = require "sediment.job.window.tracked_value"
 local fixture = require "job.fixture"
 
 local function shown(value)
@@ -50,7 +51,7 @@ end
 local function plus(n, fails)
   return function(value)
     value.sum = value.sum + n
-    assert(not fails)
+    if fails then error "failed" end -- busted's `assert` reaches too much for edits in place.
   end
 end
 
@@ -150,6 +151,46 @@ local CASES = {
   end,
 }
 
+-- Each returns a function that keeps a table, and one that returns it.
+local KEEPERS = {
+  ["an upvalue"] = "local kept; return function(t) kept = t end, function() return kept end",
+  ["a global"] = "return function(t) kept = t end, function() return kept end",
+  ["an inherited global"] = "return function(t) base.t = t end, function() return base.t end",
+  ["a key"] = "local s; return function(t) s = { [t] = 1 } end, function() return next(s) end",
+  ["a closure"] = [[local get
+    return function(t) get = function() return t end end, function() return get() end]],
+  ["a method"] = [[local kept
+    local object = setmetatable({}, { __index = { keep = function(_, t) kept = t end } })
+    return function(t) object:keep(t) end, function() return kept end]],
+  ["a module"] = [[return function(t) require("job.fixture").kept = t end,
+    function() return require("job.fixture").kept end]],
+  ["a coroutine"] = [[local swap = coroutine.wrap(function(t)
+      while true do t = coroutine.yield(t) or t end
+    end)
+    return swap, swap]],
+  ["a long list"] = [[local list = {}
+    for i = 1, 5000 do list[i] = i end
+    return function(t) list[#list + 1] = t end, function() return list[#list] end]],
+}
+
+for place, text in pairs(KEEPERS) do
+  local globals = setmetatable({ base = {} }, { __index = _G })
+  local keep, kept = assert(load(text, place, "t", setmetatable({}, { __index = globals })))()
+  CASES["the script keeps a part of it in " .. place] = function(add, n, _, store)
+    add(function(value)
+      value.list[1] = n
+      if n % 7 == 1 then keep(value.list) end
+    end)
+    assert(store:topic("out"):append("kept", kept()[1]))
+  end
+end
+
+CASES["the script edits what a failed record has kept"] = function(add, n)
+  if n == 9 then current.sum = 1000 end
+  add(function(value) current, value.sum = n == 8 and value or nil, value.sum + n end)
+  assert(n ~= 8)
+end
+
 local KEYS = { "a", "b", "c", "a", "b", "c", 1, 2, 3, 0, 1.5, true }
 local ITEMS = { 1, 1.0, 2.5, "x", "\255", false, true, 2 ^ 60, 0 / 0, print, require("cjson").null }
 
@@ -172,7 +213,21 @@ local function edit_randomly(value, random)
 end
 
 describe("a large value of a window", function()
-  after_each(fixture.cleanup)
+  local accept, edits_in_place = Tracked.accept, nil
+
+  before_each(function()
+    edits_in_place = 0
+    function Tracked.accept(...)
+      local bytes = accept(...)
+      if bytes then edits_in_place = edits_in_place + 1 end
+      return bytes
+    end
+  end)
+
+  after_each(function()
+    Tracked.accept = accept
+    fixture.cleanup()
+  end)
 
   local function compare(handle, count)
     local expected = run(handle, 0, 1, count)
@@ -192,19 +247,16 @@ describe("a large value of a window", function()
         add(function(value) return edit_randomly(value, Random.new(seed * 1000 + n)) end)
         assert(n % 11 > 0)
       end, 120)
+      assert.is_true(edits_in_place > 0)
     end)
   end
 
   it("is not decoded for each record", function()
-    local seen, decoded = {}, 0
-    local output = run(function(add, n)
-      add(function(value)
-        if not seen[value] then seen[value], decoded = true, decoded + 1 end
-        value.sum = value.sum + n
-      end)
+    local output = run(function(add, _, record)
+      add(function(value) value.sum = value.sum + math.floor(tonumber(record.value)) end)
     end, 600, 100000, 1000)
     assert.matches("sum=number 500500", output[1])
-    assert.is_true(decoded < 400, decoded)
+    assert.is_true(edits_in_place > 1600, edits_in_place)
   end)
 
   it("is not committed for each record if it is larger than a usual commit", function()
@@ -223,5 +275,17 @@ describe("a large value of a window", function()
       end
     end, 100000, 1000, 1)
     assert.matches("sum=number 100", output[1])
+  end)
+
+  it("counts only once toward a transaction's size if the fold returns another table", function()
+    local _, input = fixture.begin()
+    for n = 1, 2 do assert(input:append("k", n, { timestamp = 900000 })) end
+    local window, text = nil, ("x"):rep(420000)
+    assert.equal(2, assert(fixture.drain(fixture.script {
+      init = function(_, own)
+        window = assert(own:window("w", { size_ms = 30000, step_ms = 1000, on_close = error }))
+      end,
+      on_record = function(record) window:add("k", record, function() return { text } end) end,
+    })).records)
   end)
 end)

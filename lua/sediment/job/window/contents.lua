@@ -125,16 +125,17 @@ end
 
 local function prefix_of(finish) return ("w%013.0f"):format(math.max(0, finish)) end
 
-local function store(self, key, entry, ...)
+local function store(self, key, entry, fold, record, ...)
   if select("#", ...) == 0 then usage.reject("add", 3, "fold has returned nothing") end
   local value, problem = ...
   if value == nil and problem ~= nil then usage.raise("add: fold failed: " .. tostring(problem)) end
   if value == nil then return self:write(key, nil) end
-  if entry and self.cache:accept(entry, value) then return end
+  if entry and self.cache:accept(entry, value, fold, record) then return end
   local ok, text = pcall(self.encode, value)
   if not ok then usage.reject("add", 3, "the result of fold: " .. check.bare(text)) end
   -- With options, the write is a new one, which the cache can tell from the one that it has read.
   self:write(key, text, self.cache:has(self, key) and NO_OPTIONS or nil)
+  if entry then self.cache:release(entry) end
 end
 
 --- A value goes through its format, so that a fold sees the same one with or without a commit.
@@ -149,7 +150,7 @@ function Contents:fold(finish, key, fold, record)
   local entry, text = self.cache:find(self, key)
   local list, length = record_edits.snapshot(record)
   local value = entry and entry.value.root or text and self.decode(text, key, -1, -1)
-  store(self, key, entry, fold(value, record))
+  store(self, key, entry, fold, record, fold(value, record))
   if not record_edits.is_unchanged(list, length) then self.table.outbox:fail(EDITED) end
 end
 

@@ -1,12 +1,14 @@
 -- Keeps the large values of windows decoded until the next commit, so that an `add` does not decode
 -- and encode a whole value. They count toward the outbox's size as if they were written.
 local Tracked = require "sediment.job.window.tracked_value"
+local escapes = require "sediment.job.window.escapes"
 local size_limits = require "sediment.job.output.size_limits"
 
 local LARGE_BYTES = 512 -- A smaller value is cheap to encode.
 local HUGE_BYTES = 16384 -- Writing a few such values first would fill a commit.
 local FEW_FOLDS, PAUSE_FOLDS = 4, 50 -- Tracking that ends so soon has cost more than it has saved.
 local FRAMING = 128 -- more than the outbox adds to a record
+local BYTES_PER_REFERENCE = 3 -- Following more references would cost more than encoding.
 local GROWTH_MAX = 4 -- Growth is overestimated, so a value is written at this many times its size.
 
 ---@class sediment.window.cached_value
@@ -21,7 +23,7 @@ local GROWTH_MAX = 4 -- Growth is overestimated, so a value is written at this m
 ---@field used_at integer
 ---@field folds integer how many were accepted
 ---@field pause integer for how many more the key is not tracked again
----@field is_dirty boolean a fold has had the value, and its result was not accepted
+---@field is_dirty boolean a fold's result was not accepted, and the fold may have kept the value
 
 ---@class sediment.window.value_cache
 ---@field outbox sediment.job.outbox
@@ -93,7 +95,6 @@ local function use(self, entry)
     entry.used_at, entry.bytes_before = self.index, entry.bytes
   end
   if entry.is_dirty or not self.outbox.may_edit then return nil, encode(entry) end
-  entry.value:restore() -- The script may have kept the value, and edited it since the last fold.
   entry.is_dirty = true
   return entry
 end
@@ -130,9 +131,13 @@ end
 --- Returns false if the caller must encode and write the fold's result itself.
 ---@param entry sediment.window.cached_value
 ---@param result any
+---@param fold function
+---@param record table
 ---@return boolean
-function Cache:accept(entry, result)
+function Cache:accept(entry, result, fold, record)
   if not rawequal(result, entry.value.root) or not is_latest(entry) then return false end
+  local budget = entry.bytes / BYTES_PER_REFERENCE
+  if escapes(fold, record, entry.value.nodes, budget) then return false end
   local most = math.min(entry.limit - entry.bytes, room(self))
   local bytes = entry.value:accept(entry.contents, most)
   if not bytes then return false end
@@ -140,6 +145,14 @@ function Cache:accept(entry, result)
   entry.folds = entry.folds + 1
   grow(self, bytes)
   return true
+end
+
+--- Call it after a write has replaced the value, so that the outbox does not count both. The
+--- entry remains in case the record fails, and keeps a size so that `flush` removes it.
+---@param entry sediment.window.cached_value
+function Cache:release(entry)
+  grow(self, FRAMING - entry.bytes)
+  entry.bytes = FRAMING
 end
 
 --- Takes back the folds of the current record. Truncating the outbox restores its size.
@@ -150,7 +163,7 @@ function Cache:undo_record()
       remove(self, entry)
     elseif entry.used_at == self.index then
       entry.value:undo()
-      entry.bytes, entry.is_dirty = entry.bytes_before, false
+      entry.bytes = entry.bytes_before
     end
   end
 end
