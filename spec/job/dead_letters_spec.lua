@@ -14,6 +14,7 @@ for _, exactly_once in ipairs { true, false } do
       store, input = fixture.begin()
       job = assert(store:job(fixture.script {
         exactly_once = exactly_once, dead_letter = "bad", on_record = on_record,
+        topics = { "t", bad = { retention_ms = 123456789 } },
       }))
       assert(input:append("a", "1") and job:wait(60000))
     end)
@@ -27,9 +28,10 @@ for _, exactly_once in ipairs { true, false } do
       assert.equal("", fixture.log)
     end
 
-    it("creates a deleted dead-letter topic again", function()
+    it("creates a deleted dead-letter topic again, as its script defines it", function()
       assert(store:delete_topic "bad")
       expect_next_letter()
+      assert.equal(123456789, store:topic("bad"):config()["retention.ms"])
     end)
 
     it("writes to a recreated one, and keeps its configs", function()
@@ -45,3 +47,23 @@ for _, exactly_once in ipairs { true, false } do
     end)
   end)
 end
+
+describe("a job with a window", function()
+  after_each(fixture.cleanup)
+
+  it("commits after the topic of an uncommitted late record was deleted", function()
+    local store, input = fixture.begin()
+    assert(input:append("undated", "1", { timestamp = -1 }))
+    local window
+    assert(fixture.drain(fixture.script {
+      init = function(_, own)
+        window = assert(own:window("w", { size_ms = "1m", on_close = error }))
+      end,
+      on_record = function(record)
+        window:add(record.key, record, error)
+        assert(store:delete_topic "w.late")
+      end,
+    }))
+    assert.same({ undated = "1" }, fixture.contents "w.late")
+  end)
+end)

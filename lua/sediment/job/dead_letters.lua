@@ -23,7 +23,7 @@ local DECLINED = { unauthorized = true, policy = true, unsupported = true }
 ---@field name string
 ---@field notify fun(message: string)
 ---@field keeps_time? boolean
----@field local_store? sediment.store a cluster's handles outlive their topic, so it has none
+---@field reopen? fun(): sediment.topic on a local store, whose handles end with their topic
 ---@field unflushed? boolean
 local Queue = {}
 Queue.__index = Queue
@@ -69,8 +69,8 @@ end
 --- An operator may have cleared the letters by deleting their topic.
 ---@private
 function Queue:reopen_if_deleted()
-  if not self.local_store or select(3, self.topic:partitions()) ~= "unknown_topic" then return end
-  self.topic = errors.must(self.local_store:topic(self.name, {}))
+  if not self.reopen or select(3, self.topic:partitions()) ~= "unknown_topic" then return end
+  self.topic = self.reopen()
 end
 
 ---@param record table as consumer:poll returns it

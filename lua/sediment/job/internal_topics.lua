@@ -31,13 +31,25 @@ function internal_topics.kv(store, name, options)
   return cluster().kv(store, name, options)
 end
 
+local function configs_of(script, name)
+  for _, definition in ipairs(script.definitions) do
+    if definition.name == name then return definition.given end
+  end
+  return {}
+end
+
 ---@param run sediment.job.run
 ---@param name string
 ---@return sediment.dead_letters
 function internal_topics.dead_letters(run, name)
   if run.is_cluster then must(cluster().define(run.options.store, name, {})) end
-  local queue = dead_letters.open(run.script_store, name, run.notify, run.script.exactly_once)
-  if not run.is_cluster then queue.local_store = run.script_store end
+  local store = run.script_store
+  local queue = dead_letters.open(store, name, run.notify, run.script.exactly_once)
+  run.letter_queues[name] = queue
+  if run.is_cluster then return queue end
+  function queue.reopen()
+    return store:topic(name) or must(store:topic(name, configs_of(run.script, name)))
+  end
   return queue
 end
 

@@ -88,6 +88,7 @@ local REDELIVERED = "the records since the last commit are delivered again by th
 ---@field state table the script's
 ---@field batch sediment.table.batch
 ---@field dead_letters? sediment.dead_letters
+---@field letter_queues table<string, sediment.dead_letters> that one, or those of late records
 ---@field skipped sediment.job.skipped_records
 ---@field windows? sediment.window.set if the script has any
 ---
@@ -383,7 +384,7 @@ function runner.open(given, options, host)
     script_store = options.script_store or options.store,
     from = options.from ~= "committed" and options.from or nil,
     counts = deep_copy(counts), committed = deep_copy(counts), batch = Batch.new(), stride = 1,
-    renew_at = 0,
+    renew_at = 0, letter_queues = {},
   }, Run)
   if host.slice_ms then
     local function is_over() return run.now() >= run.pause_at end

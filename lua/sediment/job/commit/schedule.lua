@@ -36,7 +36,7 @@ end
 function schedule.write_out(run, is_last)
   if run.options.group or is_last then must(run.host.confirm_appends()) end
   if run.output then run.output:deliver() end
-  if run.dead_letters then run.dead_letters:flush() end
+  for _, queue in pairs(run.letter_queues) do queue:flush() end
   must(run.host.flush_output())
 end
 
