@@ -168,6 +168,8 @@ local KEEPERS = {
       while true do t = coroutine.yield(t) or t end
     end)
     return swap, swap]],
+  ["the registry"] = [[local registry = debug.getregistry
+    return function(t) registry().kept = t end, function() return registry().kept end]],
   ["a long list"] = [[local list = {}
     for i = 1, 5000 do list[i] = i end
     return function(t) list[#list + 1] = t end, function() return list[#list] end]],
@@ -253,7 +255,10 @@ describe("a large value of a window", function()
 
   it("is not decoded for each record", function()
     local output = run(function(add, _, record)
-      add(function(value) value.sum = value.sum + math.floor(tonumber(record.value)) end)
+      add(function(value)
+        value.sum = value.sum + math.floor(tonumber(record.value))
+        value.required_duration = 1 -- Parts of this name are globals.
+      end)
     end, 600, 100000, 1000)
     assert.matches("sum=number 500500", output[1])
     assert.is_true(edits_in_place > 1600, edits_in_place)

@@ -18,6 +18,7 @@ local GROWTH_MAX = 4 -- Growth is overestimated, so a value is written at this m
 ---@field value sediment.window.tracked_value
 ---@field bytes integer at least the size of its record
 ---@field bytes_before? integer the same before the record `used_at`
+---@field released integer what `release` has taken from `bytes`
 ---@field limit number of `bytes`
 ---@field loaded_at integer with `used_at`, the index of an input record
 ---@field used_at integer
@@ -30,6 +31,7 @@ local GROWTH_MAX = 4 -- Growth is overestimated, so a value is written at this m
 ---@field entries table<sediment.window.cached_value, true>
 ---@field bytes integer what they have added to the outbox's size
 ---@field bytes_before integer the same before the current input record
+---@field released integer of all entries, which still take memory
 ---@field index integer of that record
 local Cache = {}
 Cache.__index = Cache
@@ -37,7 +39,9 @@ Cache.__index = Cache
 ---@param outbox sediment.job.outbox
 ---@return sediment.window.value_cache
 function Cache.new(outbox)
-  local self = { outbox = outbox, entries = {}, bytes = 0, bytes_before = 0, index = 0 }
+  local self = {
+    outbox = outbox, entries = {}, bytes = 0, bytes_before = 0, released = 0, index = 0,
+  }
   return setmetatable(self, Cache)
 end
 
@@ -51,6 +55,7 @@ local function room(self) return size_limits.USUAL - self.outbox.bytes end
 
 local function remove(self, entry)
   self.entries[entry], entry.contents.cached[entry.key] = nil, nil
+  self.released = self.released - entry.released
 end
 
 local function last_write(contents, key) return contents.table.target.versions[key] end
@@ -75,12 +80,12 @@ end
 local function load(self, contents, key, text)
   local version, bytes = last_write(contents, key), #key + #text + FRAMING
   if not version and #text < HUGE_BYTES then return nil end
-  if bytes > room(self) or self.bytes > size_limits.LEAST then return nil end
+  if bytes > room(self) or self.bytes + self.released > size_limits.LEAST then return nil end
   if self.outbox.is_muted or is_read_by_script(self, contents) then return nil end
   local value = Tracked.new(contents.decode(text, key, -1, -1))
   if not value then return nil end
   local entry = {
-    contents = contents, key = key, version = version, value = value, bytes = bytes,
+    contents = contents, key = key, version = version, value = value, bytes = bytes, released = 0,
     limit = math.min(GROWTH_MAX * bytes, contents.table.target.safe_bytes),
     loaded_at = self.index, used_at = self.index, is_dirty = true, folds = 0, pause = PAUSE_FOLDS,
   }
@@ -151,8 +156,10 @@ end
 --- entry remains in case the record fails, and keeps a size so that `flush` removes it.
 ---@param entry sediment.window.cached_value
 function Cache:release(entry)
-  grow(self, FRAMING - entry.bytes)
-  entry.bytes = FRAMING
+  local bytes = entry.bytes - FRAMING
+  grow(self, -bytes)
+  entry.bytes, entry.released = FRAMING, entry.released + bytes
+  self.released = self.released + bytes
 end
 
 --- Takes back the folds of the current record. Truncating the outbox restores its size.
@@ -180,6 +187,6 @@ function Cache:flush()
 end
 
 --- Call it when the outbox was discarded.
-function Cache:discard() self.entries, self.bytes = {}, 0 end
+function Cache:discard() self.entries, self.bytes, self.released = {}, 0, 0 end
 
 return Cache
