@@ -40,6 +40,8 @@ static sdm_digest *load(sdm_segment *s, int64_t *size) {
 static bool is_own(const sdm_segment *s, const sdm_digest *d, const sdm_rewrites *known) {
   sdm_rewrites found;
   if (d->inode == s->inode || sdm_segment_is_remote(s)) return true;
+  /* Digests are not synced, so after a power failure one may have the old contents of its block. */
+  if (d->next_offset <= s->base_offset) return false;
   sdm_names names = {0};
   int rc = known ? 0 : sdm_rewrites_find(s->fs, s->dir, &names, &found);
   sdm_names_clear(&names);

@@ -88,6 +88,14 @@ describe("a copied store", function()
     expect(copy, "abe")
   end)
 
+  it("accepts an earlier segment's digest, which a power failure can expose", function()
+    local store = support.open(copy)
+    assert(store:topic("t"):roll() and store:topic("t"):append("f", "v") and store:close())
+    local digest = copy .. "/t-0/%020d.digest"
+    disk.write(digest:format(5), disk.read(digest:format(0)))
+    expect(copy, "abcdef")
+  end)
+
   for version = 1, 4 do
     it("of format " .. version .. " is corrupt if a segment has lost a batch", function()
       local directory = support.foreign()
