@@ -7,6 +7,28 @@
 
 enum { LIMIT = 64 << 20 };
 
+/* A power failure before its sync can leave a digest with the old contents of its block. Those of
+** another segment end before this one begins, or after the next one does. */
+static bool is_of_earlier_segment(const sdm_segment *s, const sdm_digest *d) {
+  return d->inode != s->inode && d->next_offset <= s->base_offset;
+}
+
+static bool is_of_later_segment(const sdm_segment *s, const sdm_digest *d) {
+  if (d->inode == s->inode || sdm_segment_is_remote(s)) return false;
+  sdm_names names = {0};
+  bool is_later = false;
+  int rc = s->fs->list(s->fs, s->dir, &names);
+  for (size_t i = 0; rc == 0 && !is_later && i < names.count; i++) {
+    int64_t base;
+    sdm_file_kind kind;
+    const char *suffix;
+    if (sdm_segment_name_decode(names.items[i], &base, &kind, &suffix) < 0) continue;
+    is_later = kind == SDM_FILE_LOG && !*suffix && base > s->base_offset && base < d->next_offset;
+  }
+  sdm_names_clear(&names);
+  return is_later;
+}
+
 static sdm_digest *read_digest(const sdm_segment *s) {
   char *path = sdm_segment_path(s->dir, s->base_offset, SDM_FILE_DIGEST, s->suffix), *bytes = NULL;
   sdm_digest *d = sdm_calloc(1, sizeof *d);
@@ -15,7 +37,7 @@ static sdm_digest *read_digest(const sdm_segment *s) {
             sdm_digest_decode(d, (const uint8_t *)bytes, size) == 0;
   sdm_free(bytes);
   sdm_free(path);
-  if (ok) return d;
+  if (ok && !is_of_earlier_segment(s, d)) return d;
   sdm_digest_free(d);
   return NULL;
 }
@@ -40,13 +62,16 @@ static sdm_digest *load(sdm_segment *s, int64_t *size) {
 static bool is_own(const sdm_segment *s, const sdm_digest *d, const sdm_rewrites *known) {
   sdm_rewrites found;
   if (d->inode == s->inode || sdm_segment_is_remote(s)) return true;
-  /* Digests are not synced, so after a power failure one may have the old contents of its block. */
-  if (d->next_offset <= s->base_offset) return false;
   sdm_names names = {0};
   int rc = known ? 0 : sdm_rewrites_find(s->fs, s->dir, &names, &found);
   sdm_names_clear(&names);
   if (rc < 0) return true;
   return !sdm_rewrites_cover(known ? known : &found, s->base_offset);
+}
+
+static bool shows_truncation(const sdm_segment *s, const sdm_digest *d, int64_t size,
+                             const sdm_rewrites *known) {
+  return d->size > size && is_own(s, d, known) && !is_of_later_segment(s, d);
 }
 
 /* One of another size is believed when it is this file's own: that was cut then. A segment that is just being closed has its digest before anybody
@@ -58,7 +83,7 @@ static const sdm_digest *digest_of(sdm_segment *s) {
     int64_t size;
     s->digest = load(s, &size);
     s->digest_asked = s->digest || !sdm_fetch_failed();
-    if (s->digest) s->digest->cut = s->digest->size > size && is_own(s, s->digest, NULL);
+    if (s->digest) s->digest->cut = shows_truncation(s, s->digest, size, NULL);
     if (s->digest && s->digest->size != size && !s->digest->cut) {
       sdm_digest_free(s->digest);
       s->digest = NULL;
@@ -160,7 +185,7 @@ static sdm_digest_state compare(sdm_segment *s, const sdm_digest *d, int64_t siz
   sdm_told told;
   if (d->size < size) return SDM_DIGEST_OTHER;
   if (d->size == size) return known && is_own(s, d, known) ? SDM_DIGEST_OWN : SDM_DIGEST_FITS;
-  if (is_own(s, d, known)) return SDM_DIGEST_CUT;
+  if (shows_truncation(s, d, size, known)) return SDM_DIGEST_CUT;
   sdm_segment_told(s, &told);
   return told.batch.position >= size ? SDM_DIGEST_CUT : SDM_DIGEST_OTHER;
 }

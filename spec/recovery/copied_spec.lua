@@ -88,13 +88,15 @@ describe("a copied store", function()
     expect(copy, "abe")
   end)
 
-  it("accepts an earlier segment's digest, which a power failure can expose", function()
-    local store = support.open(copy)
-    assert(store:topic("t"):roll() and store:topic("t"):append("f", "v") and store:close())
-    local digest = copy .. "/t-0/%020d.digest"
-    disk.write(digest:format(5), disk.read(digest:format(0)))
-    expect(copy, "abcdef")
-  end)
+  for which, base in pairs { earlier = 0, later = 6 } do
+    it("ignores the " .. which .. " segment's digest, which a power failure can expose", function()
+      local store = support.open(copy)
+      local topic, digest = store:topic "t", copy .. "/t-0/%020d.digest"
+      assert(topic:roll() and topic:append("f", "longer") and topic:roll() and store:close())
+      disk.write(digest:format(5), disk.read(digest:format(base)))
+      expect(copy, "abcdef")
+    end)
+  end
 
   for version = 1, 4 do
     it("of format " .. version .. " is corrupt if a segment has lost a batch", function()
