@@ -1,7 +1,8 @@
--- A cache that outlives its program: the latest rate of each currency from a snapshot, the rate of any day from a second topic that keeps
--- ten years, and a consumer that was away for so long that it has missed deletions.
+-- A cache that outlives its program: the latest rate of each currency in a table, the rate of any
+-- day in a topic that keeps ten years, and a watcher that catches up after compaction.
 --     lua examples/rates_cache.lua [store folder] [csv file] [DATE CURRENCY]
--- Run it again: the table then comes from its snapshot. Source of the data: European Central Bank (data/README.md).
+-- Run it again, and the table still has its rates.
+-- Source of the data: European Central Bank (data/README.md).
 local here = arg[0]:match "^(.*/)" or "./"
 package.path = here .. "?.lua;" .. package.path
 local sediment = require "sediment"
@@ -23,8 +24,8 @@ local history = assert(store:topic("history", {
 
 -- ------------------------------------------------------------------------------------------------------------------------------ the cache
 
-local cache = assert(store:table("latest", { snapshot = true, schema = "rate as text" }))
-print(("cache: %d currencies, from the %s"):format(cache:count(), cache:stats().origin))
+local cache = assert(store:kv "latest")
+print(("cache: %d currencies"):format(cache:count()))
 
 -- A day goes into `history` last, so a run that was killed between the two appends repeats that day.
 local last_ms = -1
@@ -47,7 +48,6 @@ local function append_day(day)
   end
   if #now > 0 and day.ms > last_ms then assert(latest:append_batch(now)) end -- A late day is only history.
   assert(history:append_batch(all))
-  assert(cache:update())
 end
 
 local at = 1
@@ -60,27 +60,18 @@ local function append_up_to(text)
   return at - from
 end
 
--- --------------------------------------------------------------------------------------------------------------- a consumer, and its own
--- copy
-
--- Reads what there is, and commits it. Tells how many times it had to begin anew.
-local function visit(copy)
-  local consumer, resyncs = assert(store:consumer { group = "mirror", topics = { "latest" } }), 0
+-- Applies the table's changes to a copy in this process.
+local function refresh(watcher, copy)
   while true do
-    local records, message, code = consumer:poll { max = 5000 }
-    if code == "resync" then
-      resyncs = resyncs + 1
-      for currency in pairs(copy) do copy[currency] = nil end
-      assert(consumer:seek("latest", 0, "earliest"))
-    elseif not records then error(message)
-    elseif #records == 0 then break
+    local currency, rate, code = watcher:poll(0)
+    if currency then
+      copy[currency] = rate
+    elseif code == "resync" then             -- Every live key follows.
+      for stale in pairs(copy) do copy[stale] = nil end
     else
-      for _, record in ipairs(records) do copy[record.key] = record.value end
-      assert(consumer:commit())
+      return assert(not code, rate)
     end
   end
-  assert(consumer:close())
-  return resyncs
 end
 
 local function compact()
@@ -89,18 +80,19 @@ local function compact()
 end
 
 if #days > 0 and last_ms < 0 then
-  local copy = {}
+  local watcher, copy = cache:watch(), {}
+  for currency, rate in cache:pairs() do copy[currency] = rate end
   print(("%d days up to 2008"):format(append_up_to "2008-12-31"))
-  visit(copy)
-  print(("mirror: read them; SKK is %s"):format(tostring(copy.SKK)))
-  print(("%d days more, while mirror is away"):format(append_up_to "9999-12-31"))
+  refresh(watcher, copy)
+  print(("watcher: read them; SKK is %s"):format(tostring(copy.SKK)))
+  print(("%d days more, while the watcher is not polled"):format(append_up_to "9999-12-31"))
   compact()                                  -- the old rates go, and tombstones begin to wait
-  assert(latest:append("EUR", "1"))
+  assert(cache:put("EUR", "1"))
   print(("%d tombstones compacted away"):format(compact().tombstones_removed))
-  assert(latest:append "EUR")
-  local resyncs = visit(copy)
-  print(("mirror: is back, rebuilt %d time; SKK is %s"):format(resyncs, tostring(copy.SKK)))
-  assert(cache:update())
+  assert(cache:delete "EUR")
+  refresh(watcher, copy)                     -- It reports the deletions that have left the log.
+  print(("watcher: caught up; SKK is %s"):format(tostring(copy.SKK)))
+  assert(watcher:close())
   for currency, rate in cache:pairs() do assert(copy[currency] == rate) end
 else
   print(("%d new days"):format(append_up_to "9999-12-31"))

@@ -1,8 +1,7 @@
--- Three topics, three policies, and a consumer loop.
+-- Two topics with different policies, two jobs and a watcher.
 --     lua examples/sensors.lua [store folder]
 --   readings    everything the sensors say; kept for a day                        cleanup_policy = "delete"
 --   latest      the last reading of each sensor; a tombstone when one is removed   cleanup_policy = "compact"
---   positions   how far each consumer has read; so a second run goes on there      cleanup_policy = "compact"
 local sediment = require "sediment"
 
 local folder = arg[1] or (arg[0]:match "^(.*/)" or "./") .. "data/sensors-store"
@@ -12,18 +11,20 @@ local MINUTE, DAY = 60000, 86400000
 local store = assert(sediment.open(folder, { background = false }))
 local readings = assert(store:topic("readings", { retention_ms = "1d", segment_ms = "1h" }))
 local latest = assert(store:topic("latest", { cleanup_policy = "compact", delete_retention_ms = "1h" }))
-local positions = assert(store:kv "positions")
 
--- Hands each reading that `name` has not seen to `handle`, then notes how far it came. What a crash interrupts is handled again.
-local function consume(name, topic, handle)
-  local from = tonumber(positions:get(name) or 0) or 0
-  from = math.max(from, topic:earliest())             -- retention may have overtaken a consumer that was away
-  print(("%s: from offset %.0f"):format(name, from))
-  for offset, key, value, timestamp in topic:records { from = from } do
-    if key and tonumber(value or "") then handle(key, value, timestamp) end
-    from = offset + 1
-  end
-  assert(positions:put(name, ("%.0f"):format(from)))
+-- Calls `handle` with each reading that the job `name` has not seen. After a crash, it can get the
+-- last ones again.
+local function run_job(name, handle)
+  local job = assert(store:job {
+    group = name, topics = { "readings" },
+    on_record = function(record)
+      if not record.key or not tonumber(record.value or "") then return end
+      handle(record.key, record.value, record.timestamp)
+    end,
+  })
+  assert(job:wait())
+  print(("%s: %d new records"):format(name, job:stats().records))
+  assert(job:close())
 end
 
 -- Four hours of readings, one a minute and sensor, up to now.
@@ -36,14 +37,14 @@ for minute = 239, 0, -1 do
 end
 print(("readings: offsets %.0f to %.0f in %d segments"):format(readings:earliest(), readings:latest(), #readings:segments()))
 
--- One consumer keeps `latest` current, another counts alarms.
+-- One job keeps `latest` current, another counts alarms.
 local newest = assert(store:kv "latest")
-consume("follower", readings, function(sensor, celsius, timestamp)
+run_job("latest", function(sensor, celsius, timestamp)
   local _, _, known = newest:entry(sensor)            -- a late reading must not replace a newer one
   if timestamp >= (known or 0) then assert(newest:put(sensor, celsius, { timestamp = timestamp })) end
 end)
 local alarms = 0
-consume("alarm", readings, function(_, celsius)
+run_job("alarm", function(_, celsius)
   if tonumber(celsius) > 54 then alarms = alarms + 1 end
 end)
 print(("alarm: %d readings above 54 degrees"):format(alarms))

@@ -70,15 +70,16 @@ describe("an example", function()
     end)
   end)
 
-  it("rates_cache.lua keeps a cache, a history and a mirror that was away #slow", function()
+  it("rates_cache.lua keeps a cache, a history and a watcher that falls behind #slow", function()
     local script, csv = scripts.root .. "/examples/rates_cache.lua", scripts.root .. "/examples/data/eurofxref-hist.csv.gz"
     local first = run(script, "store")
-    says(first, "cache: 0 currencies, from the log\n", "2560 days up to 2008\n", "mirror: read them; SKK is 30.126\n",
-      "4566 days more, while mirror is away\n", "12 tombstones compacted away\n", "mirror: is back, rebuilt 1 time; SKK is nil\n",
+    says(first, "cache: 0 currencies\n", "2560 days up to 2008\n",
+      "watcher: read them; SKK is 30.126\n", "4566 days more, while the watcher is not polled\n",
+      "12 tombstones compacted away\n", "watcher: caught up; SKK is nil\n",
       "history: 9 segments deleted, now from 2015-06-05 to 2026-10-30\n", "RUB on 2022-02-24: 95.7175\n",
       "cache: 29 currencies, USD 1.1172\n")
     local second = run(script, "store", csv, "2024-12-25", "USD")
-    says(second, "cache: 29 currencies, from the snapshot\n", "0 new days\n", "USD on 2024-12-25: 1.0395 (of 2024-12-24)\n")
+    says(second, "cache: 29 currencies\n", "0 new days\n", "USD on 2024-12-25: 1.0395 (of 2024-12-24)\n")
     says(run(script, "store", csv, "1999-01-04", "USD"), "USD on 1999-01-04: no rate\n")
   end)
 
@@ -189,9 +190,10 @@ describe("an example", function()
   it("sensors.lua consumes, compacts and deletes, and goes on where it was", function()
     local script = scripts.root .. "/examples/sensors.lua"
     local first = run(script, "store")
-    says(first, "follower: from offset 0\n", "alarm: 35 readings above 54 degrees", "latest: attic removed, was 15.0",
+    says(first, "latest: 720 new records\n", "alarm: 35 readings above 54 degrees", "latest: attic removed, was 15.0",
       "latest: 721 records read, 3 kept", "segments of readings deleted, 1 tombstone removed", "readings: offsets 720 to 720")
     local second = run(script, "store")
-    says(second, "follower: from offset 720\n", "alarm: from offset 720\n", "alarm: 35 readings", "readings: offsets 1440 to 1440")
+    says(second, "latest: 720 new records\n", "alarm: 720 new records\n", "alarm: 35 readings",
+      "readings: offsets 1440 to 1440")
   end)
 end)
