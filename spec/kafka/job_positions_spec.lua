@@ -1,6 +1,7 @@
 -- Jobs with a state on a cluster: recreated inputs, and the record of a job with tables.
 local Scheduler = require "sediment.scheduler"
 local kafka = require "sediment.kafka.core"
+local producers = require "kafka.producers"
 local real = require "kafka.real"
 local support = require "support"
 
@@ -105,6 +106,46 @@ describe("a job on a cluster", function()
     local mark = topic_marks.update(support.topic {}, nil, none, false)
     assert.is_false((select(2, topic_marks.update(input, mark, none, false))))
   end)
+
+  for title, kind in pairs {
+    ["a kv"] = { method = "kv", checkpoint = false },
+    ["a table"] = { method = "table", checkpoint = false },
+    ["a table, with a checkpoint"] = { method = "table", checkpoint = true },
+    ["a table that on_record opens"] = { method = "table", checkpoint = true, is_late = true },
+  } do
+    it("outlasts a transaction that hides its commit from " .. title, function()
+      local counts_name, id = name .. "-counts", real.fresh "id"
+      local own, counts
+      local function open() return assert(own[kind.method](own, counts_name)) end
+      local topic = assert(store:topic(counts_name, { cleanup_policy = "compact" }))
+      store = real.open { timeout_ms = 8000 }
+      local job = start {
+        exactly_once = true, checkpoint = kind.checkpoint,
+        init = function(_, given)
+          own = given
+          counts = not kind.is_late and open()
+        end,
+        on_record = function(r)
+          counts = counts or open()
+          assert(counts:put("n", r.value == "a" and "a" or counts:get "n" .. r.value))
+        end,
+      }
+      assert(job:wait(PATIENCE_MS))
+      producers.leave_open(topic, counts_name, id)
+      fill(input, "a")
+      assert(real.await(60, function()
+        assert(job:run(100))
+        return (job:stats().error or ""):find "transaction"
+      end))
+      fill(input, "b")
+      assert(job:run(2000))
+      assert(real.open { transactional_id = id }:transaction(function() end)) -- This aborts it.
+      assert(job:wait(PATIENCE_MS))
+      local values = {}
+      for _, _, value in topic:records() do values[#values + 1] = value end
+      assert.same({ "a", "ab" }, values)
+    end)
+  end
 
   -- The transaction stays open for a minute, so no spec that uses that topic may follow.
   it("finds its record behind another producer's open transaction", function()

@@ -10,6 +10,7 @@ local expiry = require "sediment.table.rules.expiry_events"
 local partitioning = require "sediment.table.rules.partitioning"
 local to_key = require("sediment.core").key
 local transaction = require "sediment.transaction"
+local transient = require "sediment.base.transient"
 local usage = require "sediment.base.usage"
 
 --- What differs between a blocking store and one under a scheduler.
@@ -27,6 +28,7 @@ Attempt.__index = Attempt
 
 local LIMIT = 16 * 1024 * 1024
 local PAUSE_MS = 10
+local STILL_OPEN = "an earlier transaction is still open"
 local NO_ID = "transaction: on a Kafka cluster, pass transactional_id to sediment.open"
 
 local function reject(method, what) usage.reject(method, 1, what .. " of this store expected") end
@@ -175,7 +177,7 @@ local function catch_up(self, tbl, name, written, until_ms)
     local count, message, code = tbl.read_on(tbl)
     if tbl.closed or not is_behind(tbl, name, written) then return nil end
     if not count and code ~= "resync" then return message end
-    if core.monotonic_ms() >= until_ms then return "an earlier transaction is still open" end
+    if core.monotonic_ms() >= until_ms then return transient.note(STILL_OPEN) end
     self.variant.sleep(self.store, PAUSE_MS)
   end
 end

@@ -10,6 +10,7 @@ local history = require "sediment.job.output.history"
 local job_commit = require "sediment.metadata.job_commit"
 local job_script = require "sediment.job.script"
 local missed_deletions = require "sediment.job.checkpoint.missed_deletions"
+local own_commits = require "sediment.job.output.own_commits"
 local partitions = require "sediment.job.input.partitions"
 local proposal = require "sediment.job.checkpoint.proposal"
 local replay_rules = require "sediment.job.checkpoint.replay_rules"
@@ -142,6 +143,7 @@ function exactly_once.resume(self, saved)
     resume_partitions(self, commits, saved)
   end
   if output.lacks_commits then run.unsaved = true end
+  own_commits.await_all(output.outbox, output.history.outputs)
   output:resume(saved ~= nil or next(self.commits) ~= nil)
   if run.replay then begin_replay(self, missed) end
 end

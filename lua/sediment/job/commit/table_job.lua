@@ -3,22 +3,18 @@
 local JobRecord = require "sediment.job.commit.job_record"
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
-local freshness = require "sediment.table.kv.freshness"
 local job_commit = require "sediment.metadata.job_commit"
+local own_commits = require "sediment.job.output.own_commits"
 local partitions = require "sediment.job.input.partitions"
 local position = require "sediment.topic.position"
 local resume = require "sediment.job.commit.resume"
 local size_limits = require "sediment.job.output.size_limits"
-local transient = require "sediment.base.transient"
 local waits = require "sediment.local.waits"
 
 local must = errors.must
 
 local INTERVAL_MS = 100 -- Each commit syncs, and coalescing gains from larger ones.
-local PATIENCE_MS = 10000
 local RENEW_MS = 15000 -- A broker expires the offset of each partition on its own.
-local HIDDEN = "an open transaction in topic '%s' may hide the job's last commit; run it again " ..
-  "once that has ended"
 local ABANDONED = "warning: the job no longer opens topic '%s', which has some of its state; " ..
   "that state is not used, and lacks the records from now on"
 local NO_STATE = "checkpoint = false: `state` is not saved, so it cannot be written; " ..
@@ -39,14 +35,6 @@ local NO_STATE = "checkpoint = false: `state` is not saved, so it cannot be writ
 local TableJob = { resumes_from = "commit" }
 TableJob.__index = TableJob
 
--- Another producer's open transaction hides what the job has committed after its start.
-local function await_own_commits(self, tbl)
-  if tbl.time or not self.record.outputs[tbl.name] then return end
-  local done, message, code = freshness.reach_ends(tbl, PATIENCE_MS, tbl.read_on)
-  if code == "busy" then self.run.output.outbox:fail(transient.note(HIDDEN:format(tbl.name))) end
-  must(done, message, code)
-end
-
 ---@param run sediment.job.run
 ---@return sediment.job.table_job
 function TableJob.new(run)
@@ -57,7 +45,7 @@ function TableJob.new(run)
   local outbox = run.output.outbox
   outbox.owns_tables = true
   function outbox.on_table(tbl)
-    if run.is_cluster then await_own_commits(self, tbl) end
+    own_commits.await(outbox, tbl, self.record.outputs)
     if not (tbl.kv or tbl.time) then self.lookups[tbl] = true end
   end
   if run.script.commit_every then run.output:set_full(size_limits.TABLE_JOB) end

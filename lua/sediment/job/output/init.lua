@@ -11,6 +11,7 @@ local history = require "sediment.job.output.history"
 local job_commit = require "sediment.metadata.job_commit"
 local new_store = require "sediment.job.output.store"
 local output_warnings = require "sediment.job.output.warnings"
+local own_commits = require "sediment.job.output.own_commits"
 local size_limits = require "sediment.job.output.size_limits"
 local stop = require "sediment.job.commit.stop"
 local unchecked_errors = require "sediment.job.output.unchecked_errors"
@@ -59,7 +60,8 @@ function Output.new(run)
   outbox.pace = run.host.pace
   function outbox.on_overflow() self.retry_at = self.bytes > 0 and self.bytes or nil end
   function outbox.on_table(tbl)
-    if self.unfenced then table.insert(self.unfenced, tbl) end
+    if self.unfenced then return table.insert(self.unfenced, tbl) end
+    if self.history then own_commits.await(outbox, tbl, self.history.outputs) end
   end
   return self
 end
