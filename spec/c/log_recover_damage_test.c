@@ -144,3 +144,50 @@ TEST(a_torn_base_offset_behind_torn_batches) {
   torn_base_case(4, 5);
   torn_base_case(2, 300);
 }
+
+/* Leaves one valid batch between noise, so that recovery cannot tell it from a record's value. */
+static void keep_only_middle_batch(fixture *f) {
+  fixture_batch b[3];
+  CHECK_INT(fixture_batches(f, LOG0, b, 3), 3);
+  for (int64_t at = 0, size = fixture_size(f, LOG0); at < size; at++) {
+    if (at < b[1].position || at >= b[2].position) fixture_write(f, LOG0, "\xee", 1, at);
+  }
+}
+
+TEST(a_last_segment_without_a_known_offset_is_retained) {
+  fixture f;
+  begin(&f, 3);
+  fixture_power_loss(&f);
+  keep_only_middle_batch(&f);
+  fixture_remove(&f, "sediment.state");
+  int64_t size = fixture_size(&f, LOG0);
+  fixture_open(&f);
+  CHECK_INT(fixture_size(&f, LOG0), size);
+  CHECK_INT(active(&f), 1);
+  f.count = 0;
+  CHECK_INT(fixture_add(&f, 99), 0);
+  fixture_check_from(&f, f.log, 1);
+  fixture_end(&f);
+}
+
+TEST(a_first_buffer_replaces_its_partial_write) {
+  fixture f;
+  size_t size;
+  begin(&f, 3);
+  fixture_crash(&f);
+  keep_only_middle_batch(&f);
+  uint8_t *partial = fixture_read(&f, LOG0, &size);
+  fixture_end(&f);
+
+  begin(&f, 0);
+  CHECK_INT(fixture_add(&f, 99), 0);
+  fixture_power_loss(&f);
+  fixture_write(&f, LOG0, partial, size, 0);
+  free(partial);
+  fixture_open(&f);
+  CHECK_INT(truncated(&f), (int64_t)size);
+  CHECK_INT((int64_t)f.log->count, 2);
+  fixture_check_all(&f);
+  check_settled(&f);
+  fixture_end(&f);
+}

@@ -19,6 +19,7 @@
 #include "format/state_file.h"
 #include "log/offsets.h"
 #include "log/open/leader_epoch.h"
+#include "log/open/tail.h"
 #include "log/remote_segments.h"
 #include "log/stage.h"
 #include "log/state.h"
@@ -27,7 +28,6 @@
 #include "segment/padding.h"
 #include "segment/recover_files.h"
 #include "segment/reindex.h"
-#include "segment/scanner.h"
 #include "segment/seek.h"
 #include "segment/segment_digest.h"
 
@@ -211,58 +211,12 @@ static void take_scan(recovery *r, sdm_segment *s, const sdm_scan_result *found)
   r->damaged_end = found->corrupt_batches > 0;
 }
 
-static int last_time_entry(sdm_segment *s, sdm_end *e) {
-  sdm_file *f;
-  sdm_file_info info;
-  uint8_t bytes[SDM_TIMEINDEX_ENTRY];
-  sdm_timeindex_entry t;
-  size_t got;
-  int rc = sdm_segment_file(s, SDM_FILE_TIMEINDEX, &f);
-  if (rc == 0) rc = s->fs->info(f, &info);
-  if (rc < 0) return rc;
-  e->timeindex_entries = info.size / SDM_TIMEINDEX_ENTRY;
-  e->max_timestamp = e->indexed_timestamp = -1;
-  e->max_timestamp_offset = s->base_offset;
-  if (e->timeindex_entries == 0) return 0;
-  rc = s->fs->read(f, bytes, sizeof bytes, info.size - SDM_TIMEINDEX_ENTRY, &got);
-  if (rc < 0 || got < sizeof bytes) return rc;
-  sdm_timeindex_decode(bytes, s->base_offset, &t);
-  e->max_timestamp = e->indexed_timestamp = t.timestamp;
-  e->max_timestamp_offset = t.offset;
-  return 0;
-}
-
-/* Verifies from the last index entry on that batches reach exactly `position` with `next_offset` next. 1: so it is. */
-static int tail_is(recovery *r, sdm_segment *s, int64_t position, int64_t next_offset) {
-  sdm_scanner scan = {0};
-  sdm_batch b;
-  const uint8_t *bytes;
-  sdm_end *e = &r->end;
-  int64_t next = s->base_offset;
-  int rc = last_time_entry(s, e);
-  if (rc == 0) rc = sdm_seek_near(s, &scan, INT64_MAX, position);
-  if (rc < 0) return rc;
-  e->bytes_since_index = position - scan.position;
-  bool whole = true, known = scan.position == 0;         /* where the first batch begins */
-  while ((rc = sdm_scan_batch(&scan, &b, &bytes)) == 1) {
-    whole = whole && (!known || b.base_offset == next);  /* a gap may be a flipped base offset: the scan of the whole tells */
-    known = true;
-    next = sdm_batch_last_offset(&b) + 1;
-    if (b.max_timestamp <= e->max_timestamp) continue;
-    e->max_timestamp = b.max_timestamp;
-    e->max_timestamp_offset = next - 1;
-  }
-  bool reached = rc == 0 && whole && !scan.torn && scan.position == position && next == next_offset;
-  sdm_scanner_free(&scan);
-  return rc == SDM_IO || rc == SDM_NO_MEMORY ? rc : reached;
-}
-
 /* The quick way, when somebody who can be believed says where the segment ends. 1: it went. */
 static int recover_as_told(recovery *r, sdm_segment *s, int64_t position, int64_t next_offset) {
   sdm_file_info info;
   sdm_file *f;
   if (s->size < position || !sdm_indexes_sound(s, position, next_offset, false)) return 0;
-  int rc = tail_is(r, s, position, next_offset);
+  int rc = sdm_tail_verify(s, position, next_offset, &r->end);
   if (rc <= 0) return rc;
   if ((rc = sdm_segment_file(s, SDM_FILE_INDEX, &f)) < 0 || (rc = s->fs->info(f, &info)) < 0) return rc;
   r->end.index_entries = info.size / SDM_INDEX_ENTRY;
@@ -344,6 +298,15 @@ static void keep_damage(recovery *r, const sdm_segment *s) {
   if (r->state.end > r->end.sealed_end) r->end.sealed_end = r->state.end;
 }
 
+/* If the append buffer begins the segment, bytes without a record are its partial write. */
+static int scan_last(recovery *r, sdm_segment *s, sdm_scan_result *found) {
+  int rc = rescan(r, s, 0, known_of_last(r, s), found);
+  if (rc < 0 || s->size == 0 || found->next_offset > s->base_offset) return rc;
+  if (!r->staged || sdm_control_end(r->before)->sealed_end != s->base_offset) return 0;
+  rc = cut(r, s, 0);
+  return rc < 0 ? rc : rescan(r, s, 0, 0, found);
+}
+
 static int recover_last(recovery *r, int64_t base) {
   sdm_segment *s;
   sdm_scan_result found;
@@ -366,7 +329,7 @@ static int recover_last(recovery *r, int64_t base) {
   r->as_told = told == 1;
   rc = told < 0 ? told : 0;
   if (told == 0) {
-    rc = rescan(r, s, 0, known_of_last(r, s), &found);
+    rc = scan_last(r, s, &found);
     if (rc == 0) take_scan(r, s, &found);
     if (rc == 0 && found.position < s->size) keep_damage(r, s);
     if (r->end.max_timestamp > r->end.modified_ms) r->end.modified_ms = r->end.max_timestamp;      /* The file's time may be from after a step back. */
@@ -571,6 +534,8 @@ static int go_on(recovery *r) {
   if (rc == 0) rc = seal_before(r);
   if (rc == 0) {
     int64_t end = atomic_load(&l->control->log_end), next = next_free_offset(r, end);
+    /* A corrupt segment without a readable record still needs an offset, which is its name. */
+    if (r->damaged_end && next == r->end.active_base && next < INT64_MAX) next++;
     if (next > end || r->damaged_end || sync_failed(r)) rc = sdm_log_roll_locked(l, r->cfg, next, r->now);
   }
   int64_t base = sdm_control_end(l->control)->position == 0 ? sdm_control_end(l->control)->active_base : 0;

@@ -167,6 +167,7 @@ int sdm_log_roll_locked(sdm_log *l, const sdm_log_config *cfg, int64_t base, int
   bool empty = next.position == 0;
   int64_t old = next.active_base;
   if (empty && old == base) return renew_empty(l, cfg, &next, now);
+  if (old == base) return sdm_fail(SDM_CORRUPT, "%s: the active segment has no record", l->dir);
   if (!empty && (rc = finish_active(l, &next)) < 0) return rc;
   if ((rc = sdm_segment_create(l->fs, l->dir, base, now, &fresh)) < 0) return take_back(l, base, rc);
   preallocate(cfg, fresh);
