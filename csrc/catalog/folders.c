@@ -268,7 +268,7 @@ int sdm_folder_check_id(sdm_fs *fs, const char *dir, const sdm_uuid *id) {
 }
 
 /* Who only reads holds no lock: what he found wrong may be of a topic that was just deleted, or made anew. */
-static int explain_unlocked(sdm_store *s, const char *topic, const sdm_uuid *id, int rc) {
+int sdm_folder_explain(sdm_store *s, const char *topic, const sdm_uuid *id, int rc) {
   sdm_failure why = {0};
   if (rc != SDM_EXISTS && rc != SDM_NOT_FOUND) return rc;
   sdm_failure_note(&why, rc);
@@ -287,12 +287,12 @@ int sdm_folder_look(sdm_store *s, const char *topic, const sdm_uuid *id, int32_t
     if (rc == 0 || rc == SDM_NOT_FOUND) rc = 1;          /* one that is just being made has no metadata yet */
   }
   sdm_free(dir);
-  return explain_unlocked(s, topic, id, rc);
+  return sdm_folder_explain(s, topic, id, rc);
 }
 
 /* Under the topics lock, so that no folder is made for a topic that was deleted a moment ago, and none by two at once. */
 int sdm_folder_ensure(sdm_store *s, const char *topic, const sdm_uuid *id, int32_t partition) {
-  if (!s->env.writable) return explain_unlocked(s, topic, id, ensure(s, topic, id, partition));
+  if (!s->env.writable) return sdm_folder_explain(s, topic, id, ensure(s, topic, id, partition));
   int rc = sdm_store_topics_lock(s);
   if (rc < 0) return rc;
   rc = sdm_topics_find_this(&s->topics, topic, id) ? ensure(s, topic, id, partition) : sdm_store_topic_deleted(topic);

@@ -99,7 +99,7 @@ int sdm_store_log(sdm_store *s, const sdm_topic_entry *topic, int32_t partition,
     rc = sdm_folder_ensure(s, topic->name, &topic->id, partition);
     if (rc == 0) rc = sdm_log_open(&s->env, topic->name, partition, &cfg, now, &opened);
     if (rc == 0) rc = keep_if_ours(s, topic, opened, &l);
-    if (rc < 0) return rc;
+    if (rc < 0) return sdm_folder_explain(s, topic->name, &topic->id, rc);
   }
   sdm_log_set_config(l, &cfg);
   *out = l;

@@ -158,6 +158,8 @@ int sdm_folder_check_free(sdm_store *s, const char *topic, int32_t from, int32_t
 int sdm_folders_check_all_listed(sdm_store *s);             /* SDM_EXISTS: a folder with a partition's name is of no topic */
 int sdm_folders_drop_unlisted(sdm_store *s);                /* leftovers of imports that died; while nobody imports */
 int sdm_folder_ensure(sdm_store *s, const char *topic, const sdm_uuid *id, int32_t partition);
+/* Returns `rc`, or SDM_UNKNOWN_TOPIC if a deletion explains a missing or replaced directory. */
+int sdm_folder_explain(sdm_store *s, const char *topic, const sdm_uuid *id, int rc);
 int sdm_folder_look(sdm_store *s, const char *topic, const sdm_uuid *id, int32_t partition);       /* 1 there, 0 not made yet; or what is wrong with it */
 int sdm_folder_check_id(sdm_fs *fs, const char *dir, const sdm_uuid *id);               /* SDM_EXISTS: it is another topic's; SDM_NOT_FOUND */
 int sdm_folder_delete(sdm_store *s, const char *topic, const sdm_uuid *id, int32_t partition, int64_t now, int64_t delay_ms);

@@ -177,3 +177,37 @@ TEST(a_folder_that_has_become_a_store_stays_one) {
   die(&o);
   sim_free(d);
 }
+
+static int (*real_list)(sdm_fs *fs, const char *path, sdm_names *out);
+static sdm_store *deleter;
+
+static int delete_before_list(sdm_fs *fs, const char *path, sdm_names *out) {
+  if (deleter && strcmp(path, STORE "/t-0") == 0) {
+    sdm_store *store = deleter;
+    deleter = NULL;
+    CHECK_INT(sdm_store_delete_topic(store, "t", false, T0), 0);
+  }
+  return real_list(fs, path, out);
+}
+
+TEST(a_topic_that_is_deleted_while_the_backup_opens_it_is_left_out) {
+  sim_disk *d = sim_new();
+  opened o;
+  sdm_store *reader;
+  sdm_file_info info;
+  real_list = sim_fs(d)->list;
+  sim_fs(d)->list = delete_before_list;
+  if (!open_at(d, STORE, &o)) return;
+  put(&o, "ours");
+  /* Without a control page, no flag reports the deletion. */
+  CHECK_INT(sim_fs(d)->unlink(sim_fs(d), STORE "/t-0/sediment.control"), 0);
+  sdm_store_options options = {.readonly = true};
+  if (!CHECK_INT(sdm_store_open_on(sim_fs(d), STORE, &options, T0, &reader), 0)) return;
+  deleter = o.store;
+  CHECK_INT(sdm_store_backup(reader, COPY, T0), 0);
+  CHECK(!deleter);
+  CHECK_INT(sim_fs(d)->path_info(sim_fs(d), COPY "/t-0", &info), SDM_NOT_FOUND);
+  sdm_store_unref(reader);
+  die(&o);
+  sim_free(d);
+}
