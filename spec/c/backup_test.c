@@ -1,4 +1,6 @@
 /* What a backup shares with its store, where only a loss of power, or another file system, brings it out. On the simulated disk of spec/sim/disk.h. */
+#include <pthread.h>
+
 #include "base/mem.h"
 #include "sim/disk.h"
 #include "store/open.h"
@@ -181,11 +183,19 @@ TEST(a_folder_that_has_become_a_store_stays_one) {
 static int (*real_list)(sdm_fs *fs, const char *path, sdm_names *out);
 static sdm_store *deleter;
 
+static void *delete_topic(void *store) {
+  CHECK_INT(sdm_store_delete_topic(store, "t", false, T0), 0);
+  return NULL;
+}
+
+/* The caller holds a log's lock, so the lock order requires another thread. */
 static int delete_before_list(sdm_fs *fs, const char *path, sdm_names *out) {
   if (deleter && strcmp(path, STORE "/t-0") == 0) {
     sdm_store *store = deleter;
+    pthread_t thread;
     deleter = NULL;
-    CHECK_INT(sdm_store_delete_topic(store, "t", false, T0), 0);
+    CHECK(pthread_create(&thread, NULL, delete_topic, store) == 0 &&
+          pthread_join(thread, NULL) == 0);
   }
   return real_list(fs, path, out);
 }
