@@ -5,7 +5,7 @@
 
 static int last_time_entry(sdm_segment *s, sdm_end *e) {
   sdm_file *f;
-  sdm_file_info info;
+  sdm_file_info info = {0};
   uint8_t bytes[SDM_TIMEINDEX_ENTRY];
   sdm_timeindex_entry t;
   size_t got;
