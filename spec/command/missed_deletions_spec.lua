@@ -58,6 +58,15 @@ describe("a job that has missed a tombstone", function()
     end)
   end
 
+  it("reports a rebuild in one notice, which begins with its cause", function()
+    write("s[r.key] = r.value", "exactly_once = true")
+    run()
+    miss("a", "c")
+    local _, notice, status = commands.run "-q"
+    assert.equal(0, status)
+    assert.matches("^[^\n]*unread deletions[^\n]*empty state[^\n]*that output again\n$", notice)
+  end)
+
   it("still has its checkpoint after maintenance, if it will not be rebuilt", function()
     write("s.n = (s.n or 0) + 1 assert(out:append(r.key, s.n))", "exactly_once = true")
     run()

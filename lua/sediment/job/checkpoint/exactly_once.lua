@@ -26,8 +26,6 @@ local RECORD_WORDS = {
 
 local UNCHECKED = "warning: release 0.3.0 made the last commit, so the rebuilt state cannot be " ..
   "compared with it; check it if it depends on hooks, tables or compacted records"
-local REPLAY = "the state is older than the committed output; " ..
-  "rebuilding it without writing that output again"
 
 -- ---- starting ----
 
@@ -124,7 +122,6 @@ local function begin_replay(self, missed)
   output.history.unproven = not output.history.tracked or nil
   if missed then output.is_done = false end
   self.saves_replay = may_save_replay(self, replay)
-  if replay.unread[1] then self.run.notify(REPLAY) end
 end
 
 --- Compares the restored or empty state with the group's commits.

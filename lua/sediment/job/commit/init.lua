@@ -19,6 +19,8 @@ local job_script = require "sediment.job.script"
 local committer = {}
 
 local RENEW_MS = 15000 -- A broker's offsets.retention.minutes is at least 1.
+local OLDER = "the state is older than the committed output; rebuilding it"
+local MUTED = " without writing that output again"
 
 --- What an earlier run has left.
 ---@class sediment.job.saved
@@ -82,6 +84,13 @@ local function outcome_of(script, saved)
   return "keeping its tables"
 end
 
+local function start_notice(run, saved, reason)
+  local notice = reason and reason .. "; " .. outcome_of(run.script, saved)
+  if not (run.replay and run.replay.unread[1]) then return notice end
+  if not notice then return OLDER .. MUTED end
+  return notice .. ", and catching up with the committed output" .. MUTED
+end
+
 local function record_handler(run)
   local output, checkpoint, script = run.output, run.checkpoint, run.script
   if not checkpoint then return output:wrap_on_record(script.on_record) end
@@ -108,7 +117,8 @@ function committer.begin(run)
   run.positions:resume(saved)
   storage:resume(saved)
   if run.source.is_merged then run.source:note_end() end
-  if reason then run.notify(reason .. "; " .. outcome_of(run.script, saved)) end
+  local notice = start_notice(run, saved, reason)
+  if notice then run.notify(notice) end
   local on_record = record_handler(run)
   if must_save_now then committer.commit(run) end
   run.from = nil
