@@ -51,7 +51,7 @@ describe("a table in nginx", function()
         state = store:table("t", { follow = true, shared = %s, on_change = post })]])
         :format(shared))
       assert.equal("0", run [[local stale = 0
-        for version, size in ipairs { 1, 2, 5000, 1 } do
+        for version, size in ipairs { 1, 2, 500, 5000, 1 } do
           local batch = {}
           for i = 1, size do batch[i] = { key = "k" .. i, value = tostring(version) } end
           assert(store:topic("t"):append_batch(batch))
@@ -74,6 +74,31 @@ describe("a table in nginx", function()
             if not state:get("k" .. i).is_complete then incomplete = incomplete + 1 end
           end
           return incomplete]])
+      end)
+
+      it("shows no value of a short update while on_change yields to complete it", function()
+        start [[local function complete(_, value)
+            ngx.sleep(0.005)
+            value.is_complete = true
+          end
+          state = store:table("t", { follow = true, format = "json", on_change = complete })]]
+        assert.equal("true", run [[assert(store:topic("t"):append("k", "{}"))
+          repeat ngx.sleep(0.001) until state:get "k"
+          return state:get("k").is_complete]])
+      end)
+
+      it("lets decode see what on_change has done for the earlier records", function()
+        start [[local calls = 0
+          state = store:table("t", {
+            follow = true,
+            decode = function() return calls end,
+            on_change = function() calls = calls + 1 end,
+          })]]
+        assert.equal("499", run [[local batch = {}
+          for i = 1, 500 do batch[i] = { key = "k" .. i, value = ("x"):rep(500) } end
+          assert(store:topic("t"):append_batch(batch))
+          repeat ngx.sleep(0.001) until state:get "k500"
+          return state:get "k500"]])
       end)
     end
 

@@ -23,7 +23,8 @@ local follower = {}
 
 local must = failures.must
 
-local SHORT_UPDATE = 512 -- changes; as many as scheduler/pace.lua allows between two yields
+local SHORT_UPDATE = 512 -- records; as many as scheduler/pace.lua allows between two yields
+local SHORT_RECORD = 2048 -- bytes; a larger record counts as several
 
 -- The other partitions come first, so that the value is not shown before its tombstone is known.
 local function restart_with_tombstones(update, p)
@@ -203,9 +204,9 @@ end
 function follower.cut(update, count)
   local tbl = update.tbl
   local shown = (tbl.before or tbl).positions
-  local cut = must(tbl.log.cut(tbl, count, function(p) return shown[p] end, true))
+  local cut = must(tbl.log.cut(tbl, count, function(p) return shown[p] end, not update.is_short))
   lock.check(update)
-  if tbl.on_change then published.retain(tbl, true) end
+  if tbl.on_change then published.retain(update, true) end
   return cut
 end
 
@@ -227,6 +228,8 @@ function follower.rebuild(update, p, bounds, why)
   local tbl = update.tbl
   lock.check(update)
   if why == "ahead" and not tbl.log.pins_topic then return restart_in_new_topic(tbl) end
+  update.is_short = false
+  if tbl.on_change then published.retain(update, true) end
   tbl.starts[p], tbl.kept_since[p], tbl.floors[p] = nil, nil, bounds.purge_floor
   if (tbl.positions[p] or 0) > bounds.log_end then tbl.positions[p] = nil end
   recall_snapshot(update)
@@ -345,7 +348,7 @@ end
 local function read_partitions(update)
   local tbl = update.tbl
   if not report(update) then return false end -- An error in on_change may have left some.
-  published.retain(tbl, has_callbacks(tbl))
+  published.retain(update, has_callbacks(tbl))
   local ok, done, message, code = pcall(run_round, update, follower)
   if ok and done then return report(update) end
   if code == "unknown_topic" then tbl.was_deleted = true end
@@ -357,6 +360,36 @@ local function read_partitions(update)
   if tbl.closed then return false end -- A callback may close the table, which is no failure.
   failures.check_open(tbl)
   failures.fail(code, message)
+end
+
+local function count_records(reader, count)
+  while count <= SHORT_UPDATE do
+    local offset, key, value, _, headers = reader:next()
+    if not offset then break end
+    count = count + math.max(1, record_size(key, value, headers) / SHORT_RECORD)
+  end
+  return count
+end
+
+-- A short update yields only in its callbacks, so it need not defer them.
+local function read_if_short(update)
+  local tbl, count = update.tbl, 0
+  for i, log_end in ipairs(must(tbl.log.ends(tbl.topic, tbl.partitions))) do
+    local position = tbl.positions[i - 1] or 0
+    local reader = position < log_end and tbl.log.reader(tbl.topic, i - 1, position, false)
+    if reader then count = failures.with_reader(reader, count_records, count) end
+    if count > SHORT_UPDATE then return false end
+  end
+  update.is_short, update.renew_ms = true, update.renew_ms and math.huge
+  return read_partitions(update)
+end
+
+local function read_all(update)
+  local tbl = update.tbl
+  local may_be_short = tbl.on_change and tbl.pace and not tbl.log.waits_on_network
+  if not (may_be_short and tbl.is_open) or tbl.before then return read_partitions(update) end
+  local is_done, message, code = failures.catch(isolation.run, update, read_if_short)
+  return not tbl.closed and (must(is_done, message, code) or read_partitions(update))
 end
 
 --- Returns the number of changes. Call it through lock.take.
@@ -373,7 +406,7 @@ return function(update)
     if not is_search_due then return 0 end
   end
   tbl.summary = false
-  if read_partitions(update) then
+  if read_all(update) then
     tbl.summary = summary
     if table_snapshot.is_due(tbl) then table_snapshot.save_due(tbl) end
   end

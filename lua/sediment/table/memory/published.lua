@@ -33,12 +33,12 @@ local SHORT_LOG = 4096
 
 --- Call before an update, and with on_change also after each cut, which may add a transaction. An
 --- earlier update may have left `before` set.
----@param tbl table
+---@param update sediment.table.update
 ---@param has_callbacks boolean
-function published.retain(tbl, has_callbacks)
-  local before = tbl.before
+function published.retain(update, has_callbacks)
+  local tbl, before = update.tbl, update.tbl.before
   if not tbl.is_open or before and (before.redo or not tbl.on_change) then return end
-  local may_yield = tbl.pace or tbl.log.waits_on_network
+  local may_yield = tbl.pace and not update.is_short or tbl.log.waits_on_network
   local must_hide = may_yield or tbl.log.hides_partial_round(tbl, tbl.positions)
   if not must_hide and (before or not has_callbacks) then return end
   local positions = {}

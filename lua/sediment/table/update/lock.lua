@@ -19,6 +19,7 @@ local lock = {}
 ---@field pauses integer odd while it lets other requests run
 ---@field is_over? boolean it has lost the lock
 ---@field is_following? boolean it runs in the table's background
+---@field is_short? boolean it runs to its end without letting other requests run
 ---@field reader? table is closed if the lock is taken from it
 
 local PAUSE_MAX_MS = 500
@@ -148,6 +149,7 @@ end
 ---@param update table
 ---@param bytes integer
 function lock.pace(update, bytes)
+  if update.is_short then return end
   update.pauses = update.pauses + 1
   update.tbl.pace(bytes)
   if update.tbl.life.closed then update.is_over = true end
