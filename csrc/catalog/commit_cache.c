@@ -6,7 +6,7 @@
 #include "log/read/reader.h"
 
 enum { OFFSET_KEY = 1, FLEXIBLE_VALUE = 4, ATTEMPTS = 5 };
-enum { TOPIC_ID_TAG = 0, PURGE_FLOOR_TAG = 10000, READ_UNDER_TAG = 10003 };
+enum { TOPIC_ID_TAG = 0, PURGE_FLOOR_TAG = 10000, PERMANENT_TAG = 10001, READ_UNDER_TAG = 10003 };
 
 /* ---- Kafka's OffsetCommitKey and OffsetCommitValue ---- */
 
@@ -51,6 +51,7 @@ static void take_tags(input *in, sdm_group_commit *out) {
       int64_t floor = (int64_t)take_number(&(input){bytes, 8, false}, 8);
       if (floor > out->accepted) out->accepted = floor;
     }
+    if (tag == PERMANENT_TAG || tag == READ_UNDER_TAG) out->names_floor = true;
     if (tag != TOPIC_ID_TAG) continue;
     if (bytes && size == sizeof out->topic_id.bytes)
       memcpy(out->topic_id.bytes, bytes, size);

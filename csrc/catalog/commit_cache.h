@@ -16,6 +16,7 @@ typedef struct sdm_group_commit {
   sdm_uuid topic_id; /* zero if the commit has none */
   int32_t partition; /* of __consumer_offsets */
   bool is_tombstone;
+  bool names_floor; /* `accepted` is known; in release 0.5.0, only for jobs */
 } sdm_group_commit;
 
 typedef struct sdm_commit_cursor {

@@ -1,19 +1,35 @@
 -- A stored commit says whether its group has missed deletions; see write_holds.lua.
 local disk = require "disk"
+local offsets = require "sediment.local.offsets"
 local support = require "support"
 
 local HOUR = 3600000
 local WRITTEN = 1700000000000 + 9 * 24 * HOUR
 
+-- A consumer of release 0.5.0 does not save the purge floor.
+local function remove_floor(store, group)
+  local topic = assert(store:topic "__consumer_offsets")
+  for _, key, value in topic:records() do
+    if key == offsets.key(group, group, 0) then
+      local commit = offsets.decode_value(value)
+      commit.read_under = nil
+      return assert(topic:append(key, offsets.value(commit)))
+    end
+  end
+  error "the group has no commit"
+end
+
 describe("holds-5", function()
   after_each(support.cleanup)
 
-  for name, is_held in pairs { missed = false, begun = true } do
-    it("holds a new tombstone only if the group has missed none: " .. name, function()
+  for case, is_held in pairs { missed = false, begun = true, ["begun by 0.5.0"] = true } do
+    it("holds a new tombstone only if the group has missed none: " .. case, function()
+      local name = case:match "%a+"
       local directory, now = support.foreign(), WRITTEN
       local extract = "tar --warning=no-timestamp -xzf spec/compat/data/holds-5.tar.gz -C '%s'"
       assert.equal(0, disk.run(extract:format(directory)))
       local store = support.open(directory .. "store", { clock = function() return now end })
+      if case ~= name then remove_floor(store, name) end
       assert(assert(store:kv(name)):delete "b")
       for _ = 1, 8 do
         now = now + HOUR

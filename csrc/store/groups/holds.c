@@ -89,19 +89,22 @@ static int apply_commits(const lookup *q, sdm_log *const *logs, sdm_holds *h) {
 
 /* Such a group must start again or accept the loss, so further tombstones would not help it. */
 static bool has_missed(const sdm_group_commit *c, int64_t start, int64_t purge_floor) {
-  return c->committed < start || (purge_floor >= c->committed && purge_floor > c->accepted);
+  if (c->committed < start) return true;
+  return c->names_floor && purge_floor >= c->committed && purge_floor > c->accepted;
 }
 
 /* Call it under commits_lock. Raises each of `newest` to the last record in that partition of
 ** __consumer_offsets that the result depends on. */
 static int64_t first_unread(const lookup *q, sdm_log *const *logs, int64_t end, int64_t *newest) {
   const sdm_commit_cache *cache = &q->store->commits;
-  const sdm_group_commit *any, unstarted = {.accepted = -1, .record_offset = -1};
+  const sdm_group_commit *any;
   int64_t from = INT64_MAX, start = sdm_log_start(q->log), floor = sdm_purge_floor_of(q->log);
   for (size_t at = 0; (any = sdm_commit_cache_next(cache, logs, q->log, &at));) {
     if (!is_for_topic(any, &q->topic.id)) continue;
     const sdm_group_commit *c = sdm_commit_cache_beside(cache, logs, any, q->log->partition);
     /* The partition may have been added since the group's last run. */
+    sdm_group_commit unstarted = {.accepted = -1, .record_offset = -1};
+    unstarted.names_floor = any->names_floor;
     if (!c || !is_for_topic(c, &q->topic.id) || c->committed < 0 || c->committed > end) {
       c = &unstarted;
     }

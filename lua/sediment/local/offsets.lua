@@ -325,8 +325,8 @@ local function read_under(self, commit)
   if not topic then return nil end
   self.inputs[commit.topic] = topic
   local is_found, _, floor = core.bounds(topic, commit.partition)
-  if not is_found or floor < commit.offset then return nil end
-  local previous = self:get(commit.topic, commit.partition, commit.topic_id)
+  if not is_found then return nil end
+  local previous = floor >= commit.offset and self:get(commit.topic, commit.partition, commit.topic_id)
   if previous and previous.offset == commit.offset then return previous.read_under end
   return floor
 end
