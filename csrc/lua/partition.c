@@ -115,18 +115,12 @@ static int take_number(lua_State *L, int index) {
   return rc < 0 ? rc : check_number(L, n);
 }
 
-static int push_offset(lua_State *L, int rc, int64_t offset) {
-  if (rc < 0) return sdml_fail(L, rc);
-  sdml_pushint(L, offset);
-  return 1;
-}
-
 static int partition_earliest(lua_State *L) {
   int64_t offset = 0;
   sdml_partition *p = self(L);
   int rc = take_number(L, 2);
   if (rc >= 0) rc = sdm_log_earliest(p->log, &offset);
-  return push_offset(L, rc, offset);
+  return sdml_done_with(L, rc, offset);
 }
 
 static int partition_latest(lua_State *L) {
@@ -134,7 +128,7 @@ static int partition_latest(lua_State *L) {
   sdml_partition *p = self(L);
   int rc = take_number(L, 2);
   if (rc >= 0) rc = sdm_log_latest(p->log, &offset);
-  return push_offset(L, rc, offset);
+  return sdml_done_with(L, rc, offset);
 }
 
 static int partition_offset_for_time(lua_State *L) {
@@ -143,7 +137,7 @@ static int partition_offset_for_time(lua_State *L) {
   int64_t ms = sdml_int(L, 2, 2, "time");
   int rc = take_number(L, 3);
   if (rc >= 0) rc = sdm_log_offset_for_time(p->log, ms, &offset);
-  if (rc != 0) return push_offset(L, rc, offset);
+  if (rc != 0) return sdml_done_with(L, rc, offset);
   lua_pushnil(L);
   return 1;
 }

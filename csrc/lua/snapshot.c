@@ -234,9 +234,7 @@ static int writer_commit(lua_State *L) {
   sdml_snapshot_writer *w = writer_self(L);
   if (w->topic->store->closed || !w->topic->topic) return sdml_use_after_close(L, "store");
   int rc = sdm_snapshot_commit(w->writer, w->topic->topic, sdml_last_now(w->topic->store), &bytes);
-  if (rc < 0) return sdml_fail(L, rc);
-  sdml_pushint(L, bytes);
-  return 1;
+  return sdml_done_with(L, rc, bytes);
 }
 
 void sdml_open_snapshot(lua_State *L) {

@@ -90,18 +90,12 @@ static int log_at(lua_State *L, int index, int64_t *now, sdm_log **log) {
   return rc < 0 ? rc : sdm_topic_log(t->topic, partition, *now, log);
 }
 
-static int push_offset(lua_State *L, int rc, int64_t offset) {
-  if (rc < 0) return sdml_fail(L, rc);
-  sdml_pushint(L, offset);
-  return 1;
-}
-
 static int topic_earliest(lua_State *L) {
   int64_t offset = 0;
   sdm_log *log;
   int rc = log_to_read(L, 2, &log);
   if (rc >= 0) rc = sdm_log_earliest(log, &offset);
-  return push_offset(L, rc, offset);
+  return sdml_done_with(L, rc, offset);
 }
 
 static int topic_latest(lua_State *L) {
@@ -109,7 +103,7 @@ static int topic_latest(lua_State *L) {
   sdm_log *log;
   int rc = log_to_read(L, 2, &log);
   if (rc >= 0) rc = sdm_log_latest(log, &offset);
-  return push_offset(L, rc, offset);
+  return sdml_done_with(L, rc, offset);
 }
 
 static int topic_offset_for_time(lua_State *L) {
@@ -117,7 +111,7 @@ static int topic_offset_for_time(lua_State *L) {
   sdm_log *log;
   int rc = log_to_read(L, 3, &log);
   if (rc >= 0) rc = sdm_log_find_time(log, ms, sdml_topic_check(L, 1)->store->read_flags, &offset);
-  if (rc != 0) return push_offset(L, rc, offset);
+  if (rc != 0) return sdml_done_with(L, rc, offset);
   lua_pushnil(L);
   return 1;
 }
@@ -158,7 +152,7 @@ static int topic_roll(lua_State *L) {
   sdm_log *log;
   int rc = log_at(L, 2, &now, &log);
   if (rc >= 0) rc = sdm_log_roll(log, now, &base);
-  return push_offset(L, rc, base);
+  return sdml_done_with(L, rc, base);
 }
 
 static int topic_flush(lua_State *L) {
@@ -166,7 +160,7 @@ static int topic_flush(lua_State *L) {
   sdm_log *log;
   int rc = log_at(L, 2, &now, &log);
   if (rc >= 0) rc = sdm_log_flush(log, now, &durable);
-  return push_offset(L, rc, durable);
+  return sdml_done_with(L, rc, durable);
 }
 
 static int topic_segments(lua_State *L) {

@@ -65,13 +65,11 @@ int sdml_wait_any(lua_State *L) {
 
 /* core.flush_begin(topic, partition [, delete_before]) -> ticket | nil, message, code */
 int sdml_flush_begin(lua_State *L) {
-  uint64_t ticket;
+  uint64_t ticket = 0;
   sdml_topic *t = sdml_topic_check(L, 1);
   int64_t before = lua_isnoneornil(L, 3) ? 0 : sdml_int(L, 3, 3, "offset");
   int rc = sdm_topic_delete_begin(t->topic, (int32_t)sdml_int(L, 2, 2, "partition"), before, sdml_last_now(t->store), &ticket);
-  if (rc < 0) return sdml_fail(L, rc);
-  sdml_pushint(L, ticket);
-  return 1;
+  return sdml_done_with(L, rc, (int64_t)ticket);
 }
 
 /* core.flush_poll(topic, partition, ticket [, ms]) -> durable offset | nil while it is not done | nil, message, code. Waits so long at most */

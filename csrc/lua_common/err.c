@@ -57,6 +57,12 @@ int sdml_done(lua_State *L, int rc) {
   return 1;
 }
 
+int sdml_done_with(lua_State *L, int rc, int64_t n) {
+  if (rc < 0) return sdml_fail(L, rc);
+  sdml_pushint(L, n);
+  return 1;
+}
+
 /* Takes a message and a code's name, the upper one, for an error object. */
 static void make_error(lua_State *L) {
   lua_createtable(L, 0, 2);

@@ -193,9 +193,7 @@ static int evicted_size(lua_State *L) {
   int64_t size = 0;
   int rc = check_log(L, &log);
   if (rc == 0) rc = sdm_log_evicted_size(log, &size);
-  if (rc < 0) return sdml_fail(L, rc);
-  sdml_pushint(L, size);
-  return 1;
+  return sdml_done_with(L, rc, size);
 }
 
 /* core.topic_name(topic) */

@@ -71,11 +71,6 @@ int sdml_ffi_map_incr(sdml_map *m, bool is_kv, const char *key, int key_size, do
 
 enum { ARG_MAP = 1, ARG_IS_KV, ARG_KEY, ARG_VALUE, ARG_OPTIONS };
 
-static int decline(lua_State *L) {
-  lua_pushboolean(L, 0);
-  return 1;
-}
-
 /* Returns NULL unless the argument is a short string or a small integer. */
 static inline const char *usual_bytes(lua_State *L, int arg, char text[SDML_NUMBER_ROOM],
                                       size_t *size) {
@@ -147,10 +142,10 @@ static int table_put(lua_State *L) {
   sdm_table_edit e = {.value = usual_bytes(L, ARG_VALUE, value, &size)};
   e.value_size = (int32_t)size;
   e.key = usual_bytes(L, ARG_KEY, key, &e.key_size);
-  if (!e.key || !e.value || !take_options(L, &ttl_ms, NULL)) return decline(L);
+  if (!e.key || !e.value || !take_options(L, &ttl_ms, NULL)) return sdml_false(L);
   sdml_map *m = begin_write(L, &now);
   int rc = m ? put(m, &e, (double)ttl_ms, now) : 0;
-  if (rc != 1) return rc < 0 ? sdml_fail(L, rc) : decline(L);
+  if (rc != 1) return rc < 0 ? sdml_fail(L, rc) : sdml_false(L);
   push_written(L, m, &e);
   lua_pushnumber(L, life_of(ttl_ms));
   return 5;
@@ -161,14 +156,14 @@ static int table_incr(lua_State *L) {
   char key[SDML_NUMBER_ROOM];
   int64_t now = 0, ttl_ms = 0;
   int type = lua_type(L, ARG_VALUE);
-  if (type != LUA_TNUMBER && type != LUA_TNIL) return decline(L);
+  if (type != LUA_TNUMBER && type != LUA_TNIL) return sdml_false(L);
   sdm_table_increment c = {.step = type == LUA_TNIL ? 1 : lua_tonumber(L, ARG_VALUE), .init = NAN};
   c.edit.key = usual_bytes(L, ARG_KEY, key, &c.edit.key_size);
-  if (!c.edit.key || !take_options(L, &ttl_ms, &c.init)) return decline(L);
+  if (!c.edit.key || !take_options(L, &ttl_ms, &c.init)) return sdml_false(L);
   c.ttl_ms = (double)ttl_ms;
   sdml_map *m = begin_write(L, &now);
   int rc = m ? increment(m, &c, now) : 0;
-  if (rc != 1) return rc < 0 ? sdml_fail(L, rc) : decline(L);
+  if (rc != 1) return rc < 0 ? sdml_fail(L, rc) : sdml_false(L);
   push_written(L, m, &c.edit);
   lua_pushnumber(L, isnan(c.init) ? 0 : life_of(ttl_ms));
   sdml_pushint(L, c.sum);
@@ -182,11 +177,11 @@ static int table_get(lua_State *L) {
   const char *key = usual_bytes(L, ARG_KEY, text, &size);
   sdml_map *m = sdml_object_at(L, ARG_MAP, SDML_MAP);
   sdm_table_file *f = sdml_map_readable(m, lua_toboolean(L, ARG_IS_KV));
-  if (!key || !f) return decline(L);
+  if (!key || !f) return sdml_false(L);
   sdm_table_entry e;
   int rc = sdm_table_find(f, key, size, &e);
   if (rc == 0) return 0;
-  if (rc != 1 || !sdml_is_surely_live(m, &e)) return decline(L);
+  if (rc != 1 || !sdml_is_surely_live(m, &e)) return sdml_false(L);
   sdm_table_file *outer = sdml_map_pin(m, f);
   lua_pushlstring(L, (const char *)e.value, (size_t)e.value_size);
   sdml_map_unpin(m, outer);

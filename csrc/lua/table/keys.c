@@ -5,11 +5,6 @@
 #include "lua/table/map.h"
 #include "table/versions.h"
 
-static int unusable(lua_State *L) {
-  lua_pushboolean(L, 0);
-  return 1;
-}
-
 /* map:keys(from, prefix, list [, most]) -> the next `from` or nil, the number of keys in the list
 ** Some of those keys may be deleted. A sample skips the step's keys beyond `most`. */
 static int map_keys(lua_State *L) {
@@ -20,7 +15,7 @@ static int map_keys(lua_State *L) {
   lua_Integer most = luaL_optinteger(L, 5, 0);
   sdml_map *m = sdml_map_check(L, 1);
   sdm_table_file *f = sdm_table_view(m->table);
-  if (!f || from >= SDM_TABLE_ORDER_END) return unusable(L);
+  if (!f || from >= SDM_TABLE_ORDER_END) return sdml_false(L);
   sdm_table_range range = sdm_table_range_at(f, from);
   sdm_table_file *outer = sdml_map_pin(m, f);
   sdm_table_entry e;
@@ -32,7 +27,7 @@ static int map_keys(lua_State *L) {
     if (count == most) break;
   }
   sdml_map_unpin(m, outer);
-  if (rc < 0) return unusable(L);
+  if (rc < 0) return sdml_false(L);
   if (range.to == SDM_TABLE_ORDER_END) lua_pushnil(L);
   if (range.to != SDM_TABLE_ORDER_END) sdml_pushint(L, range.to);
   sdml_pushint(L, count);
@@ -62,7 +57,7 @@ static int map_locate(lua_State *L) {
   sdm_table_file *f;
   sdm_table_entry e;
   int rc = look_up(L, &m, &f, &e);
-  if (rc != 1) return rc == 0 ? 0 : unusable(L);
+  if (rc != 1) return rc == 0 ? 0 : sdml_false(L);
   sdml_pushint(L, e.partition);
   lua_pushboolean(L, e.is_extended);
   return 2;
@@ -87,7 +82,7 @@ static int map_versions(lua_State *L) {
   lua_settop(L, 2);
   lua_newtable(L);
   int rc = look_up(L, &m, &f, &e), count = 0;
-  if (rc != 1) return rc == 0 ? 1 : unusable(L);
+  if (rc != 1) return rc == 0 ? 1 : sdml_false(L);
   sdm_table_file *outer = sdml_map_pin(m, f);
   for (uint64_t cursor = 0; sdm_table_next_version(&e, &cursor, &version);) {
     lua_createtable(L, 0, 4);

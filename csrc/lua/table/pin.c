@@ -25,11 +25,6 @@ typedef struct pin {
   sdm_table_partition partitions[];
 } pin;
 
-static int unusable(lua_State *L) {
-  lua_pushboolean(L, 0);
-  return 1;
-}
-
 static pin *check_pin(lua_State *L) {
   pin *p = sdml_self(L, PIN);
   if (!p->file) sdml_use_after_close(L, "table");
@@ -96,7 +91,7 @@ static int fill(lua_State *L, pin *p, sdm_store *store, sdm_table_file *f) {
   p->store = sdm_store_ref(store);
   p->file = sdm_table_file_ref(f);
   int rc = capture(p);
-  if (rc < 0) return unusable(L);
+  if (rc < 0) return sdml_false(L);
   sdml_pushint(L, p->end);
   sdml_pushint(L, f->header.partitions);
   sdml_pushint(L, f->header.build);
@@ -111,11 +106,11 @@ static int fill(lua_State *L, pin *p, sdm_store *store, sdm_table_file *f) {
 ** is_abridged, is_blurred | false */
 static int map_pin(lua_State *L) {
   sdm_table_file *f = sdm_table_view(sdml_map_check(L, 1)->table);
-  if (!f || f->corrupt) return unusable(L);
+  if (!f || f->corrupt) return sdml_false(L);
   uint32_t partitions = f->header.partitions;
   pin *p = new_pin(L, f); /* A finalizer may use the table meanwhile. */
   sdm_table *t = sdml_map_check(L, 1)->table;
-  if (t->view->header.partitions > partitions) return unusable(L);
+  if (t->view->header.partitions > partitions) return sdml_false(L);
   return fill(L, p, t->store, t->view);
 }
 
@@ -180,21 +175,21 @@ static int pin_next(lua_State *L) {
   bool newest = lua_toboolean(L, 4);
   pin *p = check_pin(L);
   sdm_table_state s = {.heap_used = p->end};
-  if (newest && sdm_table_published_state(p->file, &s) != 0) return unusable(L);
+  if (newest && sdm_table_published_state(p->file, &s) != 0) return sdml_false(L);
   uint64_t end = sdm_table_published_end(&s);
   if (at >= end) return 0;
   for (int i = 0; i < SKIPS_MAX && at < end; i++) {
     sdm_table_entry e;
-    if (sdm_table_entry_at(p->file, at, &e) != 0) return unusable(L);
+    if (sdm_table_entry_at(p->file, at, &e) != 0) return sdml_false(L);
     at += e.size;
     if (e.partition == SDM_TABLE_GAP) continue;
     if ((size_t)e.key_size < size || memcmp(e.key, prefix, size) != 0) continue;
     int rc = newest ? sdm_table_is_published(p->file, &e) : 1;
-    if (rc < 0) return unusable(L);
+    if (rc < 0) return sdml_false(L);
     if (rc == 0) continue;
     sdm_table_entry linked = {0};
     bool has_link = !newest && e.previous != SDM_TABLE_NONE;
-    if (has_link && sdm_table_entry_at(p->file, e.previous, &linked) != 0) return unusable(L);
+    if (has_link && sdm_table_entry_at(p->file, e.previous, &linked) != 0) return sdml_false(L);
     sdml_pushint(L, at);
     push_bytes(L, p, e.key, e.key_size);
     int count = push_entry(L, p, &e);
@@ -213,7 +208,7 @@ static int pin_find(lua_State *L) {
   pin *p = check_pin(L);
   sdm_table_entry e;
   int rc = sdm_table_lookup(p->file, key, size, &e);
-  return rc == 1 ? push_entry(L, p, &e) : rc == 0 ? 0 : unusable(L);
+  return rc == 1 ? push_entry(L, p, &e) : rc == 0 ? 0 : sdml_false(L);
 }
 
 /* pin:entry(key) -> as map:entry did at the pin's moment */
@@ -223,7 +218,7 @@ static int pin_entry(lua_State *L) {
   pin *p = check_pin(L);
   sdm_table_entry e;
   int rc = sdm_table_find_before(p->file, p->end, key, size, &e);
-  if (rc != 1) return rc == 0 ? 0 : unusable(L);
+  if (rc != 1) return rc == 0 ? 0 : sdml_false(L);
   push_bytes(L, p, e.value, e.value_size);
   sdml_pushint(L, e.offset);
   sdml_pushint(L, e.timestamp);

@@ -42,10 +42,7 @@ static int table_append(lua_State *L) {
   }
   if (!lua_isnil(L, 8)) w.repeat_in = take_numbers(L, 8, &w.repeats);
   sdml_topic *t = sdml_topic_self(L, &now);
-  if (w.until != 0 && now >= w.until) {
-    lua_pushboolean(L, 0);
-    return 1;
-  }
+  if (w.until != 0 && now >= w.until) return sdml_false(L);
   if (t->store->has_clock) w.until = 0;
   sdml_note_write(L, t);
   sdml_map *m = lua_toboolean(L, 6) ? sdml_map_check(L, 6) : NULL;
@@ -70,10 +67,7 @@ static int table_append(lua_State *L) {
   rc =
       m ? sdm_table_put(m->table, t->topic, &w, now, &status) : sdm_table_append(t->topic, &w, now);
   if (rc < 0) return sdml_fail(L, rc);
-  if (rc == 0) {
-    lua_pushboolean(L, 0);
-    return 1;
-  }
+  if (rc == 0) return sdml_false(L);
   sdml_pushint(L, w.record.offset);
   sdml_pushint(L, w.partition);
   sdml_pushint(L, t->topic->entry.partitions);
@@ -125,10 +119,7 @@ static int cut(lua_State *L) {
   sdml_topic *t = sdml_topic_check(L, 1);
   int rc = sdm_table_cut(t->topic, (int32_t)count, sdml_last_now(t->store), ends);
   if (rc < 0) return sdml_fail(L, rc);
-  if (rc == 0) {
-    lua_pushboolean(L, 0);
-    return 1;
-  }
+  if (rc == 0) return sdml_false(L);
   lua_createtable(L, (int)count, 0);
   for (int p = 0; p < count; p++) {
     sdml_pushint(L, ends[p]);

@@ -2,25 +2,16 @@
 local core = require "sediment.core"
 local fields = require "sediment.command.produce.fields"
 local json_members = require "sediment.command.produce.json_members"
+local lua_source = require "sediment.base.lua_source"
 local text = require "sediment.changelog.text"
 
 local dumps = {}
 
 local bytes_of, by_name, split = text.bytes, json_members.by_name, text.split
 
----@param names string
----@return table<string, true>
-local function set_of(names)
-  local set = {}
-  for name in names:gmatch "%S+" do
-    set[name] = true
-  end
-  return set
-end
-
 local COMMON = "topic partition offset key headers "
-local CAT = set_of(COMMON .. "timestamp key_base64 value value_base64")
-local KCAT = set_of(
+local CAT = lua_source.set(COMMON .. "timestamp key_base64 value value_base64")
+local KCAT = lua_source.set(
   COMMON .. "tstype ts broker payload key_schema_id value_schema_id key_error payload_error"
 )
 

@@ -1,13 +1,11 @@
 -- Finds the header of a CSV or TSV file, below any title.
 local fields = require "sediment.command.produce.fields"
+local lua_source = require "sediment.base.lua_source"
 
 local header = {}
 
 local LOOKAHEAD = 12
-local MISSING = {} -- What stands in for a number.
-for word in ("na n/a #n/a nan null none inf -inf - ? \\n"):gmatch "%S+" do
-  MISSING[word] = true
-end
+local MISSING = lua_source.set "na n/a #n/a nan null none inf -inf - ? \\n" -- instead of a number
 
 ---@type table<sediment.csv_reader, { count: integer, line: integer }>
 local skipped = setmetatable({}, { __mode = "k" })
