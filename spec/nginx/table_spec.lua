@@ -87,6 +87,56 @@ describe("a table in nginx", function()
           return state:get("k").is_complete]])
       end)
 
+      it("lets other requests run while on_change reports the keys that were removed", function()
+        start [[calls = 0
+          state = store:table("t", { follow = true, on_change = function() calls = calls + 1 end })]]
+        assert.equal("true", run [[local topic, batch = store:topic "t", {}
+          for i = 1, 50000 do batch[i] = { key = "k" .. i, value = "" } end
+          assert(topic:alter { cleanup_policy = "compact,delete" })
+          assert(topic:append_batch(batch))
+          repeat ngx.sleep(0.001) until calls == 50000
+          assert(topic:delete_records(49990))
+          repeat ngx.sleep(0.001) until calls > 50000
+          return calls < 99990]])
+      end)
+
+      it("continues with on_change in a topic that is recreated with fewer partitions", function()
+        start [[assert(store:topic("t"):alter { partitions = 4 })
+          state = store:table("t", { follow = true, on_change = function() end })]]
+        assert.equal("1", run [[assert(store:delete_topic "t")
+          assert(store:topic("t", { cleanup_policy = "compact" }):append("new", "1"))
+          for _ = 1, 2000 do
+            if not state:get "new" then ngx.sleep(0.01) end
+          end
+          return state:get "new"]])
+      end)
+
+      it("shows no part of a batch whose request was aborted in a callback", function()
+        start [[pause_s, seen = 30, {}
+          local function read() seen[#seen + 1] = state:get "a" end
+          local function pause(text)
+            if text == "2" then
+              assert(ngx.timer.at(0, read))
+              ngx.sleep(pause_s)
+            end
+            return text
+          end
+          state = store:table("t", { decode = pause, on_change = function() end })]]
+        assert.equal("0 1 2", run [[local batch = {}
+          for i, key in ipairs { "a", "b" } do batch[i] = { key = key, value = tostring(i) } end
+          assert(store:topic("t"):append_batch(batch))
+          local is_aborted
+          assert(ngx.timer.at(0, function()
+            ngx.thread.spawn(function() state:update() end)
+            is_aborted = true
+            ngx.exit(0)
+          end))
+          repeat ngx.sleep(0.001) until is_aborted
+          pause_s = 0.001
+          assert(state:update())
+          return #seen .. " " .. state:get "a" .. " " .. state:get "b"]])
+      end)
+
       it("lets decode see what on_change has done for the earlier records", function()
         start [[local calls = 0
           state = store:table("t", {

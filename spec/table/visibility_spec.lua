@@ -210,6 +210,26 @@ describe("a batch", function()
       }, seen)
     end)
 
+    it("is looked up by on_change without a visit to each key of the transaction", function()
+      local published = require "sediment.table.memory.published"
+      local _, store, topic = state_spec.begin()
+      local records, found, visits, entry, state = {}, 0, 0, published.entry, nil
+      local function look_up(_, place)
+        for _ in state:lookup("by_value", place) do found = found + 1 end
+        found = found + state:count("by_value", place)
+      end
+      state = assert(store:table("t", { on_change = look_up, index = { by_value = tostring } }))
+      for i = 1, 400 do records[i] = { "k" .. i, "v" .. i % 100 } end
+      commit(store, topic, records)
+      finally(function() published.entry = entry end)
+      function published.entry(...)
+        visits = visits + 1
+        return entry(...)
+      end
+      assert(state:update())
+      assert.same({ 2000, 1600 }, { found, visits })
+    end)
+
     it("is not reported while a failure hides its transaction", function()
       local _, store, topic = state_spec.begin()
       local seen, is_broken = {}, true

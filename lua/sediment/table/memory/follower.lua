@@ -228,7 +228,7 @@ function follower.rebuild(update, p, bounds, why)
   local tbl = update.tbl
   lock.check(update)
   if why == "ahead" and not tbl.log.pins_topic then return restart_in_new_topic(tbl) end
-  update.is_short = false
+  update.is_short = update.is_short and published.has_changes(tbl) -- Those were reported.
   if tbl.on_change then published.retain(update, true) end
   tbl.starts[p], tbl.kept_since[p], tbl.floors[p] = nil, nil, bounds.purge_floor
   if (tbl.positions[p] or 0) > bounds.log_end then tbl.positions[p] = nil end
@@ -374,9 +374,11 @@ end
 -- A short update yields only in its callbacks, so it need not defer them.
 local function read_if_short(update)
   local tbl, count = update.tbl, 0
-  for i, log_end in ipairs(must(tbl.log.ends(tbl.topic, tbl.partitions))) do
-    local position = tbl.positions[i - 1] or 0
-    local reader = position < log_end and tbl.log.reader(tbl.topic, i - 1, position, false)
+  for p = 0, tbl.partitions - 1 do
+    local start, log_end = tbl.log.bounds(tbl.topic, p)
+    if not start or not tbl.starts[p] then return false end
+    count = count + start - tbl.starts[p] -- Each removed record may drop a key.
+    local reader = tbl.positions[p] < log_end and tbl.log.reader(tbl.topic, p, tbl.positions[p])
     if reader then count = failures.with_reader(reader, count_records, count) end
     if count > SHORT_UPDATE then return false end
   end

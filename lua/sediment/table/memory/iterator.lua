@@ -3,14 +3,13 @@ local deadlines = require "sediment.table.rules.deadlines"
 local edited_values = require "sediment.table.memory.edited_values"
 local published = require "sediment.table.memory.published"
 
-local function remaining(set, before, visited, count)
+local function remaining(set, old_keys, visited, count)
   local is_visited, keys = {}, {}
   for i = 1, count do is_visited[visited[i]] = true end
   for key in pairs(set) do
     if not is_visited[key] then keys[#keys + 1] = key end
   end
-  if not before then return keys end
-  for key in pairs(published.entries(before)) do
+  for key in pairs(old_keys or {}) do
     if not is_visited[key] and set[key] == nil then keys[#keys + 1] = key end
   end
   return keys
@@ -31,7 +30,8 @@ return function(tbl, set, prefix, counter, name, place)
     if is_done then return nil end
     local may_have_grown = tbl[counter] ~= known or tbl.before and published.view(tbl)
     if may_have_grown and not listed then
-      listed, count = remaining(set, tbl.before, visited, count), 0
+      local old_keys = tbl.before and published.old_keys(tbl.before, name, place)
+      listed, count = remaining(set, old_keys, visited, count), 0
     end
     while not is_done do
       count = count + 1

@@ -20,6 +20,7 @@ local SHORT_LOG = 4096
 
 ---@class sediment.table.before
 ---@field entries table<string, table> value, partition, offset, timestamp, deadline, text, places
+---@field groups table<string, table<any, table<string, true>>> the keys that those have had there
 ---@field undo any[] the rows that are not in `entries` yet
 ---@field size integer of `undo`
 ---@field live integer
@@ -31,6 +32,12 @@ local SHORT_LOG = 4096
 ---@field is_complete boolean the update has ended, so only reporting remains
 ---@field is_published boolean set together with the first call of on_change
 
+---@param tbl table
+---@return boolean
+function published.has_changes(tbl)
+  return tbl.before and (tbl.before.size > 0 or next(tbl.before.entries) ~= nil)
+end
+
 --- Call before an update, and with on_change also after each cut, which may add a transaction. An
 --- earlier update may have left `before` set.
 ---@param update sediment.table.update
@@ -39,12 +46,13 @@ function published.retain(update, has_callbacks)
   local tbl, before = update.tbl, update.tbl.before
   if not tbl.is_open or before and (before.redo or not tbl.on_change) then return end
   local may_yield = tbl.pace and not update.is_short or tbl.log.waits_on_network
-  local must_hide = may_yield or tbl.log.hides_partial_round(tbl, tbl.positions)
+  local may_defer = may_yield and not published.has_changes(tbl) -- They may be part of a batch.
+  local must_hide = may_defer or tbl.log.hides_partial_round(tbl, tbl.positions)
   if not must_hide and (before or not has_callbacks) then return end
   local positions = {}
   for p, position in pairs(tbl.positions) do positions[p] = position end
   tbl.before = {
-    entries = {}, undo = {}, size = 0, live = tbl.live, positions = positions,
+    entries = {}, groups = {}, undo = {}, size = 0, live = tbl.live, positions = positions,
     redo = must_hide and tbl.on_change and {}, queued = 0, reported = 0, redone = 0,
     is_complete = false, is_published = false,
   }
@@ -84,20 +92,40 @@ local function entry_at(undo, row)
   }
 end
 
+local function set_entry(before, key, entry)
+  before.entries[key] = entry
+  for name, places in pairs(entry.places or ABSENT) do
+    local groups = before.groups[name] or {}
+    for place in index_keys.each(places) do
+      before.groups[name], groups[place] = groups, groups[place] or {}
+      groups[place][key] = true
+    end
+  end
+end
+
 --- Returns the old entries by key. The first row of a key has its published entry.
 ---@param before sediment.table.before
 ---@return table<string, table>
 function published.entries(before)
   local entries, undo = before.entries, before.undo
   for row = 1, before.size, FIELDS do
-    local key = undo[row]
-    entries[key] = entries[key] or entry_at(undo, row)
+    if not entries[undo[row]] then set_entry(before, undo[row], entry_at(undo, row)) end
   end
   for row = before.redone + 1, before.reported, REDO_FIELDS do
-    entries[before.redo[row]] = entry_at(before.redo, row)
+    set_entry(before, before.redo[row], entry_at(before.redo, row))
   end
   before.size, before.redone = 0, before.reported
   return entries
+end
+
+--- The keys whose old entries may be in a group of an index, or without `name` in the table.
+---@param before sediment.table.before
+---@param name? string
+---@param place? any
+---@return table<string, any>
+function published.old_keys(before, name, place)
+  local entries = published.entries(before)
+  return not name and entries or (before.groups[name] or ABSENT)[place] or ABSENT
 end
 
 local function extras_of(tbl, key)
@@ -237,9 +265,12 @@ end
 function published.group_size(tbl, group, size, name, place)
   local before = published.view(tbl)
   if not before then return size end
-  for key, entry in pairs(published.entries(before)) do
-    if published.is_member(entry, name, place) then size = size + 1 end
-    if group[key] then size = size - 1 end
+  local entries = published.entries(before)
+  for key in pairs(size < before.queued and group or entries) do -- whichever is likely smaller
+    if group[key] and entries[key] then size = size - 1 end
+  end
+  for key in pairs(published.old_keys(before, name, place)) do
+    if published.is_member(entries[key], name, place) then size = size + 1 end
   end
   return size
 end
