@@ -51,7 +51,8 @@ static void take_tags(input *in, sdm_group_commit *out) {
       int64_t floor = (int64_t)take_number(&(input){bytes, 8, false}, 8);
       if (floor > out->accepted) out->accepted = floor;
     }
-    if (tag == PERMANENT_TAG || tag == READ_UNDER_TAG) out->names_floor = true;
+    if (tag == PERMANENT_TAG) out->is_permanent = true;
+    if (tag == READ_UNDER_TAG) out->names_floor = true;
     if (tag != TOPIC_ID_TAG) continue;
     if (bytes && size == sizeof out->topic_id.bytes)
       memcpy(out->topic_id.bytes, bytes, size);
@@ -64,9 +65,11 @@ static void decode_value(const sdm_record *r, sdm_group_commit *out) {
   input in = {r->value, (size_t)r->value_size, false};
   uint64_t version = take_number(&in, 2), offset = take_number(&in, 8);
   if (version >= 3) take(&in, 4); /* the leader epoch */
-  take(&in, version >= FLEXIBLE_VALUE ? take_varint(&in) - 1 : take_number(&in, 2)); /* metadata */
-  take(&in, 8);                                                                      /* the time */
+  uint64_t metadata_size = version >= FLEXIBLE_VALUE ? take_varint(&in) - 1 : take_number(&in, 2);
+  take(&in, metadata_size);
+  take(&in, 8); /* the time */
   if (version >= FLEXIBLE_VALUE) take_tags(&in, out);
+  if (out->is_permanent && metadata_size == 0) out->names_floor = true;
   if (!in.overrun && version <= FLEXIBLE_VALUE && offset <= INT64_MAX) {
     out->committed = (int64_t)offset;
   }

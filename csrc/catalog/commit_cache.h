@@ -15,8 +15,8 @@ typedef struct sdm_group_commit {
   int64_t accepted;  /* it has missed nothing up to this purge floor; -1 if it names none */
   sdm_uuid topic_id; /* zero if the commit has none */
   int32_t partition; /* of __consumer_offsets */
-  bool is_tombstone;
-  bool names_floor; /* `accepted` is known; in release 0.5.0, only for jobs */
+  bool is_tombstone, is_permanent;
+  bool names_floor; /* `accepted` is known; in release 0.5.0, only for a job without metadata */
 } sdm_group_commit;
 
 typedef struct sdm_commit_cursor {

@@ -169,6 +169,20 @@ describe("a tombstone of store:kv", function()
       assert.equal(2, #assert(slow:poll()))
     end)
 
+    it("waits for a consumer that has so far committed only in another partition", function()
+      assert(users:put("z", "1"))
+      miss()
+      assert(topic:alter { partitions = 2 })
+      assert(topic:append("y", "1", { partition = 1 }))
+      local slow = assert(store:consumer { group = "slow", topics = { "users" } })
+      for _, record in ipairs(assert(slow:poll())) do
+        if record.partition == 1 then assert(slow:commit(record)) end
+      end
+      assert(topic:append("c", nil, { partition = 0 }))
+      pass(4 * HOUR)
+      assert.is_true(has_tombstone(0))
+    end)
+
     it("leaves no earlier than explain says, together with the one that is missed", function()
       require("sediment.local.offsets").make_permanent(store, "g")
       read()

@@ -102,9 +102,9 @@ static int64_t first_unread(const lookup *q, sdm_log *const *logs, int64_t end, 
   for (size_t at = 0; (any = sdm_commit_cache_next(cache, logs, q->log, &at));) {
     if (!is_for_topic(any, &q->topic.id)) continue;
     const sdm_group_commit *c = sdm_commit_cache_beside(cache, logs, any, q->log->partition);
-    /* The partition may have been added since the group's last run. */
+    /* It may have been added since the group's last run. A consumer may be reading it already. */
     sdm_group_commit unstarted = {.accepted = -1, .record_offset = -1};
-    unstarted.names_floor = any->names_floor;
+    unstarted.names_floor = any->names_floor && any->is_permanent;
     if (!c || !is_for_topic(c, &q->topic.id) || c->committed < 0 || c->committed > end) {
       c = &unstarted;
     }
