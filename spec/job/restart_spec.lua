@@ -252,6 +252,18 @@ describe("a new run", function()
     assert.equal(2, total())
   end)
 
+  it("does not continue with the script of another group", function()
+    shared.fails_at, shared.group = 1, "g"
+    local job = assert(store:job(script_file((CACHING:gsub('"g"', "shared.group")))))
+    shared.group = "other"
+    fill(2)
+    service.blocked_ms = 30
+    assert.is_nil((job:wait()))
+    end_shortage()
+    assert.matches("another group", select(2, job:wait()))
+    assert.is_nil(total())
+  end)
+
   it("opens the handles again that the script has kept from an earlier one", function()
     shared.fails_at = 2
     local own, totals, numbers, log, incr

@@ -46,7 +46,8 @@ end
 function File.refresh(script, options, notify)
   if not (options.needs_fresh_script and script.reload) then return script end
   local fresh, message = script.reload()
-  if not fresh then
+  if not fresh or fresh.group ~= script.group then
+    message = message or "it returns a script of another group"
     if message ~= script.failure then notify("warning: " .. NOT_RELOADED .. message) end
     script.failure = message
     errors.fail("script", transient.note(NOT_RELOADED .. message))
