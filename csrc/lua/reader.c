@@ -121,12 +121,6 @@ static int give(lua_State *L, sdml_reader *r, const sdm_record *record) {
   return pushed;
 }
 
-/* Only sediment/local/remote.lua sees this result. */
-static int would_block(lua_State *L) {
-  lua_pushboolean(L, 0);
-  return 1;
-}
-
 /* `at` is the reader's index. */
 static inline int iterate_at(lua_State *L, sdml_reader *r, int at) {
   if (r->busy) return luaL_error(L, "this iterator was re-entered by a finalizer or ran out of memory; open another");
@@ -135,7 +129,7 @@ static inline int iterate_at(lua_State *L, sdml_reader *r, int at) {
   if (rc == 0) rc = advance(L, r, &r->record);
   while (rc == SDM_CORRUPT && r->skips && (rc = step_over(L, r, at)) == 0) rc = advance(L, r, &r->record);
   if (rc == 1) return give(L, r, &r->record);
-  if (rc == SDM_WOULD_BLOCK) return would_block(L);
+  if (rc == SDM_WOULD_BLOCK) return sdml_false(L); /* Only local/remote.lua sees that. */
   if (rc < 0) return sdml_throw(L, rc);
   lua_pushnil(L);
   return 1;
@@ -237,7 +231,7 @@ int sdml_records(lua_State *L, sdml_reader *r, const sdml_range *range, sdm_log 
   int reader = lua_gettop(L);
   r->closed = closed;
   int rc = open_range(range, log, &r->reader);
-  if (rc == SDM_WOULD_BLOCK) return would_block(L);
+  if (rc == SDM_WOULD_BLOCK) return sdml_false(L); /* Only local/remote.lua sees that. */
   if (rc < 0) return sdml_throw(L, rc);
   limit_open_files(L, reader);
 #if LUA_VERSION_NUM >= 503

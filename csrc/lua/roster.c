@@ -140,9 +140,7 @@ int sdml_roster_probe(lua_State *L) {
   const char *group = luaL_checklstring(L, 2, &size);
   int first = slot_at(L, 3), last = slot_at(L, 4);
   int rc = sdm_roster_probe(sdml_store_check(L, 1)->store, group, size, first, last);
-  if (rc < 0) return sdml_fail(L, rc);
-  sdml_pushint(L, rc);
-  return 1;
+  return sdml_done_with(L, rc, rc);
 }
 
 void sdml_open_roster(lua_State *L) {

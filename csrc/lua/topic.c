@@ -69,9 +69,7 @@ static int topic_tostring(lua_State *L) {
 
 static int topic_partitions(lua_State *L) {
   int count = sdm_topic_partitions(timeless_self(L)->topic);
-  if (count < 0) return sdml_fail(L, count);
-  sdml_pushint(L, count);
-  return 1;
+  return sdml_done_with(L, count, count);
 }
 
 /* For what does not depend on the time: the log of the partition at `index`, or a failure's code. */

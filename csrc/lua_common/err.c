@@ -57,6 +57,11 @@ int sdml_done(lua_State *L, int rc) {
   return 1;
 }
 
+int sdml_false(lua_State *L) {
+  lua_pushboolean(L, 0);
+  return 1;
+}
+
 int sdml_done_with(lua_State *L, int rc, int64_t n) {
   if (rc < 0) return sdml_fail(L, rc);
   sdml_pushint(L, n);

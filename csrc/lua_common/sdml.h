@@ -51,6 +51,7 @@ typedef struct sdml_gathered {            /* memory for the records of one call;
 int sdml_fail(lua_State *L, int code);    /* nil, message, code of the last failure; raises misuse, use after close, lack of memory */
 int sdml_done(lua_State *L, int rc);      /* true, or as sdml_fail if rc is negative */
 int sdml_done_with(lua_State *L, int rc, int64_t n); /* the same with `n` instead of true */
+int sdml_false(lua_State *L);
 int sdml_throw(lua_State *L, int code);   /* raises it as an error object; misuse and the like as sdml_fail does */
 void sdml_push_message(lua_State *L);     /* pushes sdm_errmsg(), and records a transient cause */
 int sdml_no_memory(lua_State *L);         /* raises "not enough memory", as a transient failure */

@@ -133,10 +133,7 @@ int sdkl_topic_id(lua_State *L) {
   uint8_t id[SDK_TOPIC_ID_SIZE];
   lua_settop(L, 1);
   sdkl_topic *t = sdkl_topic_check(L, 1);
-  if (!sdk_has_topic_ids()) {
-    lua_pushboolean(L, 0);
-    return 1;
-  }
+  if (!sdk_has_topic_ids()) return sdml_false(L);
   const char *name = push_name(L, t);
   sdkl_request *r = sdkl_new_request(L);
   int rc = sdkl_question(L, t->store, r, ask_for_id, name);

@@ -113,9 +113,7 @@ int sdkl_replicas(lua_State *L) {
   counting c = { .topic = &t->name };
   int rc = sdkl_usable(t->store);
   if (rc == 0) rc = sdkl_try_for(L, t->store, try_replicas, &c);
-  if (rc < 0) return sdml_fail(L, rc);
-  sdml_pushint(L, c.count);
-  return 1;
+  return sdml_done_with(L, rc, c.count);
 }
 
 static int bounds_at(lua_State *L, int index, int64_t *start, int64_t *end) {
@@ -126,24 +124,20 @@ static int bounds_at(lua_State *L, int index, int64_t *start, int64_t *end) {
 }
 
 static int topic_earliest(lua_State *L) {
-  int64_t start, end;
+  int64_t start = 0, end = 0;
   int rc = bounds_at(L, 2, &start, &end);
-  if (rc < 0) return sdml_fail(L, rc);
-  sdml_pushint(L, start);
-  return 1;
+  return sdml_done_with(L, rc, start);
 }
 
 static int topic_latest(lua_State *L) {
-  int64_t start, end;
+  int64_t start = 0, end = 0;
   int rc = bounds_at(L, 2, &start, &end);
-  if (rc < 0) return sdml_fail(L, rc);
-  sdml_pushint(L, end);
-  return 1;
+  return sdml_done_with(L, rc, end);
 }
 
 /* core.bounds(topic, partition [, ms]) -> log start offset, log end offset | nil, message, code. With ms one try that takes no longer. */
 int sdkl_bounds(lua_State *L) {
-  int64_t start, end;
+  int64_t start = 0, end = 0;
   int32_t partition;
   sdkl_topic *t = sdkl_topic_check(L, 1);
   int ms = lua_isnoneornil(L, 3) ? 0 : (int)sdml_int(L, 3, 3, "ms"), rc = sdml_number_of_partition(L, 2, 2, &partition);

@@ -48,10 +48,7 @@ int sdkl_pack_record(lua_State *L) {
   sdml_append_options o = {.partition = SDM_ANY_PARTITION, .size_limit = room_of, .target = &room};
   int rc = sdml_gather_one(L, &t->gathered, now, &r, &o);
   size_t size = rc < 0 ? 0 : length(r.key_size) + length(r.value_size) + length(r.headers_size);
-  if (rc == SDM_TOO_LARGE || size + FRAMING > room) {
-    lua_pushboolean(L, 0);
-    return 1;
-  }
+  if (rc == SDM_TOO_LARGE || size + FRAMING > room) return sdml_false(L);
   if (rc == 0) rc = sdk_check_timestamp(r.timestamp);
   if (rc == 0) rc = check_header_names(t, &r);
   if (rc < 0) return sdml_fail(L, rc);

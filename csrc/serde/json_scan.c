@@ -21,11 +21,6 @@ static const char *skip_space(const char *p) {
   return p;
 }
 
-static const char *skip_digits(const char *p) {
-  while (is_digit(*p)) p++;
-  return p;
-}
-
 static const char *fail(sdm_json_scanner *s, const char *at, const char *expected) {
   s->failed_at = at;
   s->expected = expected;
@@ -52,11 +47,11 @@ static const char *skip_string(sdm_json_scanner *s, const char *p) {
 static const char *skip_number(const char *p) {
   p += *p == '-';
   if (!is_digit(*p)) return NULL;
-  p = *p == '0' ? p + 1 : skip_digits(p);
-  if (*p == '.' && is_digit(p[1])) p = skip_digits(p + 1);
+  p = *p == '0' ? p + 1 : sdm_skip_digits(p);
+  if (*p == '.' && is_digit(p[1])) p = sdm_skip_digits(p + 1);
   if ((*p | 0x20) != 'e') return p;
   const char *exponent = p + 1 + (p[1] == '+' || p[1] == '-');
-  return is_digit(*exponent) ? skip_digits(exponent) : p;
+  return is_digit(*exponent) ? sdm_skip_digits(exponent) : p;
 }
 
 static bool is_word(char c) {

@@ -30,6 +30,11 @@ char *sdm_json_unquote(char *out, const char *p, const char *end);
 /* Removes the white space between tokens. */
 char *sdm_json_minify(char *out, const char *p, const char *end);
 
+static inline const char *sdm_skip_digits(const char *p) {
+  while (*p >= '0' && *p <= '9') p++;
+  return p;
+}
+
 bool sdm_is_utf8(const char *p, const char *end);
 
 #endif

@@ -35,11 +35,6 @@ static const char *skip_space(const char *p) {
   return p;
 }
 
-static const char *skip_digits(const char *p) {
-  while (is_digit(*p)) p++;
-  return p;
-}
-
 /* Each read function pushes one value and returns the end of its text, or fails with NULL. */
 
 /* Its buffer must not be part of the recursion's frames. */
@@ -165,15 +160,15 @@ static bool ends_number(char c) {
 
 static const char *read_number(reader *r, const char *p, int position) {
   lua_State *L = r->L;
-  const char *digits = p + (*p == '-'), *point = skip_digits(digits), *end = point;
+  const char *digits = p + (*p == '-'), *point = sdm_skip_digits(digits), *end = point;
   if (point == digits || (*digits == '0' && point - digits > 1))
     return read_unusual_number(r, p, position);
-  if (*end == '.' && is_digit(end[1])) end = skip_digits(end + 1);
+  if (*end == '.' && is_digit(end[1])) end = sdm_skip_digits(end + 1);
   bool has_exponent = *end == 'e' || *end == 'E';
   if (has_exponent) {
     end += end[1] == '+' || end[1] == '-' ? 2 : 1;
     if (!is_digit(*end)) return read_unusual_number(r, p, position);
-    end = skip_digits(end);
+    end = sdm_skip_digits(end);
   }
   if (!ends_number(*end)) return read_unusual_number(r, p, position);
   bool is_negative_zero = *p == '-' && *digits == '0';

@@ -82,11 +82,6 @@ int sdml_ffi_map_incr(sdml_map *m, bool is_kv, const char *key, int key_size, do
                       double init, double ttl_ms, sdml_written *out);
 void sdml_open_direct(lua_State *L); /* adds its functions to the module */
 
-static inline int sdml_false(lua_State *L) {
-  lua_pushboolean(L, 0);
-  return 1;
-}
-
 /* freshness.c */
 int sdml_ffi_map_is_current(sdml_map *m);
 int sdml_check_in_place(sdm_topic *topic);

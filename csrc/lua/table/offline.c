@@ -59,9 +59,7 @@ static int map_save(lua_State *L) {
     sdm_table_copy_end(m->copy, lua_toboolean(L, 2) ? SYNC_MS : 0);
     m->copy = NULL;
   }
-  if (rc < 0) return sdml_fail(L, rc);
-  sdml_pushint(L, rc);
-  return 1;
+  return sdml_done_with(L, rc, rc);
 }
 
 /* core.read_note(store, name) -> text | nil, message, code */

@@ -21,11 +21,7 @@ static buffer *check_buffer(lua_State *L, int arg) {
   return b;
 }
 
-static int push_result(lua_State *L, int rc) {
-  if (rc < 0) return sdml_fail(L, rc);
-  sdml_pushint(L, rc);
-  return 1;
-}
+static int push_result(lua_State *L, int rc) { return sdml_done_with(L, rc, rc); }
 
 /* core.transaction_buffer(store) -> buffer */
 static int buffer_new(lua_State *L) {
@@ -272,11 +268,9 @@ static int journal_flush(lua_State *L) {
 
 /* core.journal_flush_begin(store) -> ticket | nil, message, code */
 static int journal_flush_begin(lua_State *L) {
-  uint64_t ticket;
+  uint64_t ticket = 0;
   int rc = sdm_store_flush_journal_begin(sdml_store_check(L, 1)->store, &ticket);
-  if (rc < 0) return sdml_fail(L, rc);
-  sdml_pushint(L, ticket);
-  return 1;
+  return sdml_done_with(L, rc, (int64_t)ticket);
 }
 
 /* core.journal_flush_poll(store, ticket) -> 1 once it is done | 0 | nil, message, code */
