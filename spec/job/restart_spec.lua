@@ -237,6 +237,22 @@ describe("a new run", function()
     assert.equal(1, store:group("s").members)
   end)
 
+  it("gets a lock that init has taken in the last one", function()
+    shared.fails_at, shared.locks = 1, setmetatable({}, { __mode = "v" })
+    local job = assert(store:job(script_file((CACHING:gsub("init = function%(_, store%)", [[%0
+      assert(not shared.locks[1], "locked")
+      cache.lock = {}
+      shared.locks[1] = cache.lock]])))))
+    collectgarbage "stop"
+    finally(function() collectgarbage "restart" end)
+    fill(2)
+    service.blocked_ms = 30
+    assert.is_nil((job:wait()))
+    end_shortage()
+    assert(job:wait(10000))
+    assert.equal(2, total())
+  end)
+
   it("waits for a chunk that fails when it runs again", function()
     shared.fails_at = 1
     local job = assert(store:job(script_file(CACHING)))

@@ -141,9 +141,11 @@ local function call_init(run)
   local output = run.output
   run.state = run.storage and run.storage:new_state() or {}
   if output then output.store.handles:begin_run(output.store) end
-  if not run.script.key then call_hook(run, "init", run.script_store) end
   -- As a crash would, this ends the consumers and locks of the last run. A scheduler cannot wait.
-  if run.recovers_at and not run.host.pace then collectgarbage() end
+  local must_collect = run.recovers_at and not run.host.pace
+  if must_collect then collectgarbage() end
+  if not run.script.key then call_hook(run, "init", run.script_store) end
+  if must_collect then collectgarbage() end -- A script that is not fresh has replaced them now.
   run.windows = output and output.windows.list[1] and output.windows
   if not run.windows then return end
   run.source, run.windows.on_late = window_order.source(run), late_records(run)
