@@ -160,6 +160,21 @@ describe("a tombstone of store:kv", function()
       assert.is_true(is_next_held())
     end)
 
+    it("waits again once a job with tables has started again at the same offset", function()
+      local script = {
+        group = "g", topics = { "users" }, exactly_once = true, checkpoint = false,
+        on_record = error,
+      }
+      assert(users:put("z", "1") and users:delete "a")
+      for _, is_missed in ipairs { true, false } do
+        local job = assert(store:job(script, { from = "earliest" }))
+        assert.equal("script", (select(3, job:wait())))
+        job:close()
+        if is_missed then pass(8 * DAY, 6 * HOUR) end
+      end
+      assert.is_true(is_next_held())
+    end)
+
     it("waits for a new group that has not reached the purge floor", function()
       assert(users:put("z", "1"))
       miss()

@@ -318,7 +318,7 @@ function Commits:all()
 end
 
 -- A group that is still reading below the purge floor has missed nothing, so cleanup waits for it
--- (store/groups/holds.c). Repeating an offset proves no such thing.
+-- (store/groups/holds.c). Repeating a commit proves no such thing.
 local function read_under(self, commit)
   local topic = self.inputs[commit.topic]
   if not (topic and topic:partitions()) then topic = core.peek_topic(self.store, commit.topic) end
@@ -327,7 +327,8 @@ local function read_under(self, commit)
   local is_found, _, floor = core.bounds(topic, commit.partition)
   if not is_found then return nil end
   local previous = floor >= commit.offset and self:get(commit.topic, commit.partition, commit.topic_id)
-  if previous and previous.offset == commit.offset then return previous.read_under end
+  if not previous or previous.offset ~= commit.offset then return floor end
+  if previous.metadata == (commit.metadata or "") then return previous.read_under end
   return floor
 end
 
