@@ -89,7 +89,8 @@ describe("a table in nginx", function()
 
       it("lets other requests run while on_change reports the keys that were removed", function()
         start [[calls = 0
-          state = store:table("t", { follow = true, on_change = function() calls = calls + 1 end })]]
+          local function count() calls = calls + 1 end
+          state = store:table("t", { follow = true, on_change = count })]]
         assert.equal("true", run [[local topic, batch = store:topic "t", {}
           for i = 1, 50000 do batch[i] = { key = "k" .. i, value = "" } end
           assert(topic:alter { cleanup_policy = "compact,delete" })
