@@ -187,6 +187,7 @@ void sdml_add_json_text(lua_State *L);
 int sdml_format(lua_State *L); /* core.format */
 void sdml_add_decoder(lua_State *L);
 void sdml_add_json_read(lua_State *L);
+int sdml_json_writer(lua_State *L); /* core.json_writer */
 void sdml_add_buffer(lua_State *L);
 void sdml_add_polling(lua_State *L);
 void sdml_add_lease(lua_State *L);

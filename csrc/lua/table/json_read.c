@@ -9,7 +9,8 @@
 #include "serde/spelling.h"
 
 enum { DEPTH_MAX = 1000, SMALL = 1024, PLAIN_DIGITS = 14, EXACT_DIGITS = 15 };
-enum { NULL_VALUE = 2, ARRAY_META, ARRAYS, SPELLINGS, DEFERRED }; /* stack indexes */
+enum { COUNTED_DEPTH_MAX = 4, COUNTED_MAX = 256 };
+enum { NULL_VALUE = 2, ARRAY_META, ARRAYS, SPELLINGS, KEEPS_FLOATS, DEFERRED }; /* stack indexes */
 #define EXACT 9007199254740992.0
 
 /* What can be part of a number that is not standard JSON, such as 0x1p3 or -Infinity. */
@@ -176,7 +177,7 @@ static const char *read_number(reader *r, const char *p, int position) {
   double value = end == point ? EXACT : sdm_read_real(p);
   if (value <= -EXACT || value >= EXACT || (value == 0 && *p == '-'))
     return defer(r, position, p, end);
-  if ((double)(int64_t)value == value) {
+  if ((double)(int64_t)value == value && !lua_toboolean(L, KEEPS_FLOATS)) {
     sdml_pushint(L, (int64_t)value);
   } else {
     lua_pushnumber(L, value);
@@ -261,11 +262,35 @@ static const char *read_members(reader *r, const char *p) {
   }
 }
 
+/* Estimates the size of the array or object whose contents start at `p`. Growing a table member by
+** member costs more than this scan. An escaped quote can mislead it, which only costs time. */
+static int count_members(const char *p) {
+  static const bool IS_STRUCTURE[256] = {[0] = true,   ['"'] = true, [','] = true, ['['] = true,
+                                         [']'] = true, ['{'] = true, ['}'] = true};
+  if (*p == ']' || *p == '}') return 0;
+  int count = 1;
+  for (int depth = 0; depth >= 0 && count < COUNTED_MAX; p++) {
+    while (!IS_STRUCTURE[(unsigned char)*p]) p++;
+    switch (*p) {
+    case '\0': return count;
+    case '"':
+      if (!(p = strchr(p + 1, '"'))) return count;
+      break;
+    case ',': count += depth == 0; break;
+    default: depth += *p == '[' || *p == '{' ? 1 : -1;
+    }
+  }
+  return count;
+}
+
 static const char *read_table(reader *r, const char *p) {
   if (!lua_checkstack(r->L, 12)) return fail(r, p, "less nesting");
   r->depth++;
-  lua_newtable(r->L);
-  p = (*p == '[' ? read_items : read_members)(r, skip_space(p + 1));
+  bool is_array = *p == '[';
+  p = skip_space(p + 1);
+  int size = r->depth <= COUNTED_DEPTH_MAX ? count_members(p) : 0;
+  lua_createtable(r->L, is_array ? size : 0, is_array ? 0 : size);
+  p = (is_array ? read_items : read_members)(r, p);
   r->depth--;
   return p;
 }
@@ -285,14 +310,14 @@ static const char *read_value(reader *r, const char *p, int position) {
   return p + (is_true ? 4 : 5);
 }
 
-/* core.json_read(text, null, metatable of arrays or nil, arrays, spellings)
+/* core.json_read(text, null, metatable of arrays or nil, arrays, spellings, keeps_floats)
 **   -> value, { parent, key, token, ... } or nil | the token of a number, true | nil, problem */
 static int json_read(lua_State *L) {
   size_t size;
   const char *text = luaL_checklstring(L, 1, &size);
   luaL_checktype(L, ARRAYS, LUA_TTABLE);
   luaL_checktype(L, SPELLINGS, LUA_TTABLE);
-  lua_settop(L, SPELLINGS);
+  lua_settop(L, KEEPS_FLOATS);
   lua_pushnil(L);
   reader r = {.L = L};
   bool is_wide = size >= 2 && text[1] == '\0'; /* Its first digit must not pass for the value. */
@@ -318,7 +343,9 @@ static int number_text(lua_State *L) {
 }
 
 void sdml_add_json_read(lua_State *L) {
-  static const luaL_Reg functions[] = {
-      {"json_read", json_read}, {"number_text", number_text}, {NULL, NULL}};
+  static const luaL_Reg functions[] = {{"json_read", json_read},
+                                       {"json_writer", sdml_json_writer},
+                                       {"number_text", number_text},
+                                       {NULL, NULL}};
   sdml_functions(L, functions);
 }

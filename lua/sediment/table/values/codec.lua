@@ -39,13 +39,11 @@ end
 local WHERE = "%s (while decoding topic '%s', partition %d, offset %.0f, key %s)"
 
 ---@param topic string
----@param decode function
----@param decode_key? function
----@return fun(value: string, key: string, partition: integer, offset: integer): any
-local function decoder(topic, decode, decode_key)
-  local call = caller_of(decode, decode_key)
-  return function(value, key, partition, offset)
-    local ok, result = xpcall(call, classify, value, key)
+---@param call fun(value: any, key: string, detail: any): any
+---@return fun(value: any, key: string, partition: integer, offset: integer, detail: any): any
+local function decoder(topic, call)
+  return function(value, key, partition, offset, detail)
+    local ok, result = xpcall(call, classify, value, key, detail)
     if ok then return result end
     if type(result) ~= "table" then error(result, 0) end -- Memory errors skip the handler.
     if result.exact then error(result.failure, 0) end
@@ -91,7 +89,8 @@ end
 ---@return string? message
 ---@return string? code
 function codec.new(topic, options, format, warn)
-  local own = options.decode and decoder(topic, options.decode, options.decode_key) or false
+  local call = options.decode and caller_of(options.decode, options.decode_key)
+  local own = call and decoder(topic, call) or false
   if format then -- `encode` is the reverse of `decode`, so the program's function leaves none.
     local encode = not own and function(value) return codec.encode(format, value) end
     return { decode = format_decoder(topic, format, own), encode = encode }
@@ -99,8 +98,9 @@ function codec.new(topic, options, format, warn)
   if options.format ~= "json" then return { decode = own, encode = false } end
   local cjson = optional_module "cjson"
   if not cjson then return nil, 'format = "json" needs lua-cjson; install it', "unsupported" end
-  local decode, encode = json.new(cjson, options.is_fresh, options.keeps_floats, warn)
-  return { decode = decoder(topic, decode), encode = encode }
+  local function guard(step) return decoder(topic, step) end
+  local decode, encode = json.new(cjson, options.is_fresh, options.keeps_floats, warn, guard)
+  return { decode = decode, encode = encode }
 end
 
 return codec

@@ -7,7 +7,6 @@ local rounding = require "sediment.table.values.rounding"
 local small_integers = require "sediment.table.values.small_integers"
 
 local EXACT, EXPONENT_MAX, INTEGER_BYTES_MAX = 2 ^ 53, 1e9, 40
-local NONE = {}
 
 local tointeger, math_type = rawget(math, "tointeger"), rawget(math, "type")
 local arrays, digits, spellings = marks.arrays, marks.digits, marks.spellings
@@ -56,6 +55,7 @@ end
 local function convert(settings, token, parent, key)
   local value, is_standard = number_of(settings.cjson, token)
   if settings.is_strict and not is_standard then error("invalid number " .. token) end
+  if settings.keeps_floats and token:find "[.eE]" then value = tonumber(token) or value end
   local is_coarse = rounding.is_coarse(value)
   if is_coarse and token:find "^%-?%d+$" then
     if settings.is_strict then
@@ -96,41 +96,27 @@ local function convert_deferred(settings, deferred)
   end
 end
 
-local function restore_floats(t)
-  for key, spelling in next, spellings[t] or NONE do
-    if t[key] == spelling.value and spelling.text:find "[.eE]" then
-      spelling.value = tonumber(spelling.text) --[[@as number]]
-      t[key] = spelling.value
-    end
-  end
-  for _, item in next, t do
-    if type(item) == "table" then restore_floats(item) end
-  end
+-- Completes the results of core.json_read.
+local function finish(settings, value, deferred)
+  if value == nil then error(deferred) end
+  if deferred == true then return convert(settings, value, {}, 1) end
+  convert_deferred(settings, deferred)
+  return value
 end
 
 ---@param settings sediment.json.settings
----@return fun(text: string): any
-return function(settings)
+---@param guard sediment.json.guard
+---@return fun(text: string, key?: string, partition?: integer, offset?: integer): any
+return function(settings, guard)
   local read, null = core.json_read, settings.cjson.decode "null"
-  local array_meta = getmetatable(settings.cjson.decode "[]")
+  local array_meta, keeps_floats = getmetatable(settings.cjson.decode "[]"), settings.keeps_floats
+  local complete = guard(function(value, _, deferred) return finish(settings, value, deferred) end)
 
-  local function decode(text)
-    local count = small_integers.value(text)
+  return function(text, key, partition, offset)
+    local count = not math_type and small_integers.value(text) -- Only LuaJIT gains by that.
     if count then return count end
-    local value, deferred = read(text, null, array_meta, arrays, spellings)
+    local value, deferred = read(text, null, array_meta, arrays, spellings, keeps_floats)
     if not deferred then return value end
-    if value == nil then error(deferred) end
-    if deferred == true then return convert(settings, value, {}, 1) end
-    convert_deferred(settings, deferred)
-    return value
-  end
-  if not settings.keeps_floats then return decode end
-
-  return function(text)
-    local value = decode(text)
-    if not text:find "%d[.eE]" then return value end
-    if type(value) == "number" then return tonumber(text) or value end
-    if type(value) == "table" then restore_floats(value) end
-    return value
+    return complete(value, key, partition, offset, deferred)
   end
 end

@@ -1,42 +1,36 @@
 -- Encodes a table's JSON values, with the digits and the empty arrays that they were decoded from.
+-- csrc/lua/table/json_write.c writes the text. It leaves to this file the numbers and strings of
+-- tables that have marks, the numbers that may have been rounded, and unusual types.
 local core = require "sediment.core"
 local long_decimals = require "sediment.serde.json.long_decimals"
 local marks = require "sediment.serde.json.marks"
 local rounding = require "sediment.table.values.rounding"
 local small_integers = require "sediment.table.values.small_integers"
 
-local DEPTH_MAX, SPARSE_SAFE = 1000, 10 -- lua-cjson's defaults
 local EXACT_DIGITS = 15
-local UNESCAPED = { ["\\/"] = "/" }
 local ROUNDED = "cannot write %s exactly: it may be a rounded integer from a JSON value; leave " ..
   "such a number in the table that it was decoded into, or store it as a string"
 local TWICE = "the object has the member %s twice, as a number and as a string; member names " ..
   "read back as strings, so index it with strings"
 local MIXED = "the array also has the member %s, so its items would read back under strings; " ..
   "move them to a table of their own"
-local PROXY = "the table has __pairs, which is not used; copy its members to a plain table"
-local HOLES = "the array has holes, which would read back as null; use strings as keys, or " ..
-  "cjson.null as items"
 local DECIMAL = "a number equals a decimal of its object or array that has more digits than a " ..
   "Lua number, so its last digits may have changed; store such decimals as strings"
 local BINARY = "a string in a JSON value is not UTF-8, so other JSON parsers reject or change " ..
   "it; encode binary data as Base64, and do not truncate text inside a character"
 
 local math_type = rawget(math, "type")
-local arrays, digits, quoted, spellings = marks.arrays, marks.digits, marks.quoted, marks.spellings
+local digits, quoted, spellings = marks.digits, marks.quoted, marks.spellings
 local is_coarse, number_text = rounding.is_coarse, rounding.text
 
---- The encoding of one value. The last three fields cache the functions of their names.
+--- The encoding of one value. It also caches the results of `find`, by that function and table.
 ---@class sediment.json.encoder
 ---@field settings sediment.json.settings
----@field parts string[]
----@field count integer
----@field coarse_numbers table<table, table<number, string|boolean>>
----@field moved_numbers table<table, table<number, string|false>>
----@field moved_strings table<table, table<string, boolean>>
+---@field [function] table<table, table>
 
-local function cached(cache, find, t)
-  cache[t] = cache[t] or find(t)
+local function cached(e, find, t)
+  local cache = e[find] or {}
+  e[find], cache[t] = cache, cache[t] or find(t)
   return cache[t]
 end
 
@@ -103,7 +97,7 @@ local function fine_text(e, number, parent, key, spelling)
   -- An integer, or an equal member of an object, is more likely new than moved.
   local may_have_moved = e.settings.is_strict and not is_integral and type(key) == "number"
   if not (may_have_moved and spellings[parent]) then return number_text(number) end
-  return cached(e.moved_numbers, moved_numbers, parent)[number] or number_text(number)
+  return cached(e, moved_numbers, parent)[number] or number_text(number)
 end
 
 local function may_be_rounded(settings, number)
@@ -113,7 +107,7 @@ end
 
 local function coarse_text(e, number, parent, spelling)
   local known
-  if spellings[parent] then known = cached(e.coarse_numbers, coarse_numbers, parent)[number] end
+  if spellings[parent] then known = cached(e, coarse_numbers, parent)[number] end
   if type(known) == "string" then return known end
   if known and spelling then return spelling end
   if math.abs(number) == math.huge then return e.settings.cjson.encode(number) end
@@ -159,127 +153,54 @@ local function is_integer(e, text, parent, key)
   if not is_large_integer then return false end
   if places[key] == text then return true end
   if quoted[parent][key] == text then return false end
-  local was_integer = cached(e.moved_strings, moved_strings, parent)[text]
+  local was_integer = cached(e, moved_strings, parent)[text]
   if was_integer ~= nil then return was_integer end
   return places[key] ~= nil
 end
 
--- ---- tables ----
-
-local function is_marked_array(cjson, t, meta)
-  if arrays[t] then return true end
-  if meta == nil then return false end
-  return meta == cjson.array_mt or meta == cjson.empty_array_mt or meta == marks.array_meta
-end
-
---- The length of a table that is written as an array, by lua-cjson's rules.
----@param settings sediment.json.settings
----@param t table
----@return integer? length
----@return boolean? is_proxy its items come from __index
-local function array_length(settings, t)
-  local cjson, is_strict, meta = settings.cjson, settings.is_strict, getmetatable(t)
-  if cjson.array_mt and type(meta) == "table" and meta.__len then return meta.__len(t), true end
-  local ignores_members = not is_strict and meta ~= nil and meta == cjson.array_mt
-  local last, count = 0, 0
-  for key in next, t do
-    if type(key) == "number" and key >= 1 and key % 1 == 0 then
-      count = count + 1
-      if key > last then last = key end
-    elseif is_strict and rawget(t, 1) ~= nil then
-      error(MIXED:format(tostring(key)), 0)
-    elseif not ignores_members then
-      return nil
-    end
-  end
-  if is_strict and last > count then error(HOLES, 0) end
-  if last > SPARSE_SAFE and last > 2 * count then
-    error("Cannot serialise table: excessively sparse array", 0)
-  end
-  if last > 0 or is_marked_array(cjson, t, meta) then return last end
-  return nil
-end
-
-local function add(e, text)
-  e.count = e.count + 1
-  e.parts[e.count] = text
-end
-
-local encode
-
-local function encode_array(e, array, length, is_proxy, depth)
-  add(e, "[")
-  for i = 1, length do
-    if i > 1 then add(e, ",") end
-    local item = rawget(array, i)
-    if is_proxy then item = array[i] end
-    encode(e, item, array, i, depth + 1)
-  end
-  add(e, "]")
-end
+-- ---- what the writer calls ----
 
 -- For a member whose name is no string.
-local function converted_name(e, object, name)
+local function converted_name(settings, object, name)
   if type(name) ~= "number" then
     error("Cannot serialise " .. type(name) .. ": table key must be a number or string", 0)
   end
-  local text = encode_number(e, name)
+  local text = encode_number({ settings = settings }, name)
   if rawget(object, text) ~= nil then error(TWICE:format(text), 0) end
   return text
 end
 
-local function encode_object(e, object, depth)
-  local meta = e.settings.is_strict and getmetatable(object)
-  if type(meta) == "table" and meta.__pairs then error(PROXY, 0) end
-  local quote, separator = e.settings.cjson.encode, "{"
-  for name, item in next, object do
-    add(e, separator)
-    add(e, quote(type(name) == "string" and name or converted_name(e, object, name)))
-    add(e, ":")
-    encode(e, item, object, name, depth + 1)
-    separator = ","
-  end
-  add(e, separator == "{" and "{}" or "}")
-end
-
 ---@param e sediment.json.encoder
----@param value any
+---@param value any but a table
 ---@param parent? table
 ---@param key any
----@param depth integer
-function encode(e, value, parent, key, depth)
-  local kind = type(value)
-  if kind == "number" then return add(e, encode_number(e, value, parent, key)) end
-  if kind == "string" and is_integer(e, value, parent, key) then return add(e, value) end
-  if kind ~= "table" then return add(e, e.settings.cjson.encode(value)) end
-  if depth > DEPTH_MAX then error(("Cannot serialise, excessive nesting (%d)"):format(depth), 0) end
-  local length, is_proxy = array_length(e.settings, value)
-  if length then return encode_array(e, value, length, is_proxy, depth) end
-  return encode_object(e, value, depth)
+---@return string? text nil for an ordinary string
+local function spell(e, value, parent, key)
+  if type(value) == "number" then return encode_number(e, value, parent, key) end
+  if type(value) ~= "string" then return e.settings.cjson.encode(value) end
+  return is_integer(e, value, parent, key) and value or nil
 end
 
 ---@param settings sediment.json.settings
 ---@return fun(value: any): string
 return function(settings)
-  return function(value)
-    local count = small_integers.text(value)
-    if count then
-      if settings.keeps_floats and math_type(value) == "float" then return count .. ".0" end
-      return count
-    end
-
-    local e = {
-      settings = settings, parts = {}, count = 0,
-      coarse_numbers = {}, moved_numbers = {}, moved_strings = {},
-    }
-    encode(e, value, nil, nil, 1)
-    local text = table.concat(e.parts)
-    if not (settings.is_private or core.is_utf8(text)) then
-      if settings.is_strict then error(BINARY, 0) end
-      settings.warn(BINARY)
-    end
-    -- lua-cjson escapes every slash, which makes URLs hard to read in a dump.
-    if settings.is_strict and text:find("\\/", 1, true) then text = text:gsub("\\.", UNESCAPED) end
-    return text
+  local rules = {
+    array_mt = settings.cjson.array_mt,
+    empty_array_mt = settings.cjson.empty_array_mt,
+    array_meta = marks.array_meta,
+  }
+  function rules.spell(e, value, parent, key)
+    e.settings = settings
+    return spell(e, value, parent, key)
   end
+  function rules.name(object, name) return converted_name(settings, object, name) end
+  function rules.mixed(_, name) return MIXED:format(tostring(name)) end
+  function rules.on_binary()
+    if settings.is_strict then error(BINARY, 0) end
+    settings.warn(BINARY)
+  end
+
+  local write = core.json_writer(settings, rules, marks.arrays, spellings, digits)
+  if math_type then return write end
+  return function(value) return small_integers.text(value) or (write(value)) end
 end

@@ -23,16 +23,25 @@ local json = {}
 
 local HAS_INTEGERS = rawget(math, "type") ~= nil
 
+--- Wraps the only step of decoding that raises, so that a usual value needs no protected call.
+---@alias sediment.json.guard fun(step: fun(value: any, key: any, detail: any): any): function
+
 local function ignore() end
+
+---@type sediment.json.guard
+local function unguarded(step)
+  return function(value, key, _, _, detail) return step(value, key, detail) end
+end
 
 --- Both functions raise what they cannot convert.
 ---@param module table lua-cjson
 ---@param is_strict? boolean
 ---@param keeps_floats? boolean for a window: 2.0 reads back as a float, whose products do not wrap
 ---@param warn? fun(problem: string)
----@return fun(text: string): any decode
+---@param guard? sediment.json.guard
+---@return fun(text: string, key?: string, partition?: integer, offset?: integer): any decode
 ---@return fun(value: any): string encode
-function json.new(module, is_strict, keeps_floats, warn)
+function json.new(module, is_strict, keeps_floats, warn, guard)
   local cjson = module.new() -- The program's settings must not change what is stored.
   if cjson.decode_array_with_array_mt then cjson.decode_array_with_array_mt(true) end
   local settings = {
@@ -43,7 +52,7 @@ function json.new(module, is_strict, keeps_floats, warn)
     warn = warn or ignore,
     rounded = {},
   }
-  return decoder(settings), encoder(settings)
+  return decoder(settings, guard or unguarded), encoder(settings)
 end
 
 return json

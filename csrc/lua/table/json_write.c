@@ -1,0 +1,350 @@
+/* Encodes a table's JSON value, with lua-cjson's rules for arrays and escapes. It leaves to
+** table/values/json/encode.lua the values whose text depends on what they were decoded from. */
+#include <math.h>
+#include <string.h>
+
+#include "lua/local.h"
+#include "serde/json_scan.h"
+#include "serde/spelling.h"
+
+enum { DEPTH_MAX = 1000, SPARSE_SAFE = 10 }; /* lua-cjson's defaults */
+enum { SMALL = 2048, ESCAPE_MAX = 6 };
+enum { BUFFER = 2, MEMO }; /* stack indexes */
+#define EXACT 9007199254740992.0
+
+#define OPTIONS lua_upvalueindex(1)
+#define RULES lua_upvalueindex(2)
+#define ARRAYS lua_upvalueindex(3)
+#define SPELLINGS lua_upvalueindex(4)
+#define DIGITS lua_upvalueindex(5)
+
+#define HOLES                                                                                      \
+  "the array has holes, which would read back as null; use strings as keys, or "                   \
+  "cjson.null as items"
+#define PROXY "the table has __pairs, which is not used; copy its members to a plain table"
+
+typedef struct options {
+  bool is_strict, keeps_floats, is_private, has_array_mt;
+} options;
+
+typedef struct writer {
+  lua_State *L;
+  options options;
+  char *data, *at, *end;
+  int depth;
+} writer;
+
+/* Where the value on top is. Its key is below it, unless it has a position. */
+typedef struct place {
+  int parent; /* a stack index, or 0 */
+  lua_Integer position;
+  bool has_spellings, has_digits;
+} place;
+
+typedef struct shape {
+  bool is_array, is_proxy, has_pairs, ignores_members;
+  double length;
+} shape;
+
+/* ---- output ---- */
+
+/* Larger room is a userdata on the stack, so that an error leaks nothing. */
+static void grow(writer *w, size_t extra) {
+  size_t used = (size_t)(w->at - w->data), size = 2 * used + extra + SMALL;
+  w->data = memcpy(lua_newuserdata(w->L, size), w->data, used);
+  w->at = w->data + used;
+  w->end = w->data + size;
+  lua_replace(w->L, BUFFER);
+}
+
+static inline void reserve(writer *w, size_t extra) {
+  if ((size_t)(w->end - w->at) < extra) grow(w, extra);
+}
+
+static inline void put(writer *w, const char *text, size_t size) {
+  reserve(w, size);
+  memcpy(w->at, text, size);
+  w->at += size;
+}
+
+static inline void put_text(writer *w, const char *text) { put(w, text, strlen(text)); }
+
+/* The letter after the backslash, for each byte that needs one. */
+static const char ESCAPES[256] = {
+    [0 ... 7] = 'u', ['\b'] = 'b',      ['\t'] = 't', ['\n'] = 'n', ['\v'] = 'u',  ['\f'] = 'f',
+    ['\r'] = 'r',    [14 ... 31] = 'u', ['"'] = '"',  ['/'] = '/',  ['\\'] = '\\', [127] = 'u'};
+
+static void put_escape(writer *w, unsigned char c) {
+  static const char HEX[] = "0123456789abcdef";
+  const char text[ESCAPE_MAX] = {'\\', ESCAPES[c], '0', '0', HEX[c >> 4], HEX[c & 15]};
+  if (c == '/' && w->options.is_strict) { /* Escaped URLs are hard to read in a dump. */
+    put_text(w, "/");
+  } else {
+    put(w, text, ESCAPES[c] == 'u' ? ESCAPE_MAX : 2);
+  }
+}
+
+static void put_string(writer *w, int index) {
+  size_t size;
+  const char *p = lua_tolstring(w->L, index, &size), *end = p + size;
+  put_text(w, "\"");
+  for (;; p++) {
+    const char *plain = p;
+    while (!ESCAPES[(unsigned char)*p]) p++; /* It stops at the NUL after the string. */
+    put(w, plain, (size_t)(p - plain));
+    if (p == end) break;
+    put_escape(w, (unsigned char)*p);
+  }
+  put_text(w, "\"");
+}
+
+/* Returns false for a float that different integers round to, and one that is not finite. */
+static bool put_number(writer *w) {
+  lua_State *L = w->L;
+  reserve(w, SDML_NUMBER_ROOM);
+  if (sdml_isint(L, -1)) {
+    w->at = sdm_spell_signed(w->at, sdml_toint(L, -1));
+    return true;
+  }
+  double n = lua_tonumber(L, -1), size = fabs(n);
+  if (!(size < EXACT)) return false;
+  if ((double)(int64_t)n == n) {
+    if (signbit(n)) *w->at++ = '-';
+    w->at = sdm_spell_signed(w->at, (int64_t)size);
+    if (w->options.keeps_floats) put_text(w, ".0");
+  } else if (isnormal(n)) {
+    w->at = sdm_spell_real(w->at, n, false); /* the same text as below, mostly without printf */
+  } else {
+    sdml_number_text(L, -1, w->at);
+    w->at += strlen(w->at);
+  }
+  return true;
+}
+
+/* ---- the rules in Lua ---- */
+
+static void fail(lua_State *L, const char *message) {
+  lua_pushstring(L, message);
+  lua_error(L);
+}
+
+/* Writes rules.spell(memo, value, parent, key), or returns false if that is nil. */
+static bool put_spelling(writer *w, const place *at) {
+  lua_State *L = w->L;
+  int value = lua_gettop(L);
+  if (lua_isnil(L, MEMO)) {
+    lua_newtable(L);
+    lua_replace(L, MEMO);
+  }
+  lua_getfield(L, RULES, "spell");
+  lua_pushvalue(L, MEMO);
+  lua_pushvalue(L, value);
+  if (at->parent) lua_pushvalue(L, at->parent);
+  if (at->parent && at->position) lua_pushinteger(L, at->position);
+  if (at->parent && !at->position) lua_pushvalue(L, value - 1);
+  lua_call(L, at->parent ? 4 : 2, 1);
+  size_t size;
+  const char *text = lua_tolstring(L, -1, &size);
+  if (text) put(w, text, size);
+  lua_pop(L, 1);
+  return text != NULL;
+}
+
+/* Pushes rules[name](table, key), for the two at this index. */
+static void call_with_key(lua_State *L, const char *name, int table) {
+  lua_getfield(L, RULES, name);
+  lua_pushvalue(L, table);
+  lua_pushvalue(L, table + 1);
+  lua_call(L, 2, 1);
+}
+
+/* ---- tables ---- */
+
+static bool is_marked(lua_State *L, int marks, int table) {
+  lua_pushvalue(L, table);
+  lua_rawget(L, marks);
+  bool found = lua_toboolean(L, -1);
+  lua_pop(L, 1);
+  return found;
+}
+
+/* Whether the value on top is the metatable that the rules have under this name. */
+static bool is_meta(lua_State *L, const char *name) {
+  lua_getfield(L, RULES, name);
+  bool is_same = lua_rawequal(L, -1, -2);
+  lua_pop(L, 1);
+  return is_same;
+}
+
+/* Pushes a field of the metatable that is above the table, and returns whether it is set. */
+static bool push_metamethod(lua_State *L, int table, const char *name) {
+  lua_getfield(L, table + 1, name);
+  return lua_toboolean(L, -1);
+}
+
+static void read_metatable(writer *w, int table, shape *s) {
+  lua_State *L = w->L;
+  if (!lua_getmetatable(L, table)) return;
+  if (luaL_getmetafield(L, table, "__metatable")) lua_remove(L, -2);
+  if (lua_istable(L, -1)) {
+    bool is_array_mt = is_meta(L, "array_mt");
+    s->ignores_members = is_array_mt && !w->options.is_strict;
+    s->is_array = is_array_mt || is_meta(L, "empty_array_mt") || is_meta(L, "array_meta");
+    s->has_pairs = push_metamethod(L, table, "__pairs");
+    s->is_proxy = w->options.has_array_mt && push_metamethod(L, table, "__len");
+  }
+  if (s->is_proxy) {
+    lua_pushvalue(L, table);
+    lua_call(L, 1, 1);
+    s->is_array = lua_toboolean(L, -1);
+    if (s->is_array && !lua_isnumber(L, -1)) fail(L, "__len must return a number");
+    s->length = lua_tonumber(L, -1);
+  }
+  lua_settop(L, table);
+}
+
+static bool has_first_item(lua_State *L, int table) {
+  lua_rawgeti(L, table, 1);
+  bool found = !lua_isnil(L, -1);
+  lua_pop(L, 1);
+  return found;
+}
+
+static bool is_position(double n) {
+  return n >= 1 && (n < EXACT ? (double)(int64_t)n == n : !isinf(n));
+}
+
+static void read_keys(writer *w, int table, shape *s) {
+  lua_State *L = w->L;
+  double count = 0;
+  for (lua_pushnil(L); lua_next(L, table); lua_pop(L, 1)) {
+    double key = lua_type(L, -2) == LUA_TNUMBER ? lua_tonumber(L, -2) : 0;
+    if (is_position(key)) {
+      count++;
+      if (key > s->length) s->length = key;
+    } else if (w->options.is_strict && has_first_item(L, table)) {
+      call_with_key(L, "mixed", table);
+      lua_error(L);
+    } else if (!s->ignores_members) {
+      lua_pop(L, 2);
+      s->is_array = false;
+      return;
+    }
+  }
+  if (w->options.is_strict && s->length > count) fail(L, HOLES);
+  if (s->length > SPARSE_SAFE && s->length > 2 * count)
+    fail(L, "Cannot serialise table: excessively sparse array");
+  s->is_array = s->is_array || count > 0 || is_marked(L, ARRAYS, table);
+}
+
+static void write_value(writer *w, const place *at);
+
+static void write_items(writer *w, place *at, const shape *s) {
+  lua_State *L = w->L;
+  put_text(w, "[");
+  for (at->position = 1; (double)at->position <= s->length; at->position++) {
+    if (at->position > 1) put_text(w, ",");
+    lua_pushinteger(L, at->position);
+    if (s->is_proxy) {
+      lua_gettable(L, at->parent);
+    } else {
+      lua_rawget(L, at->parent);
+    }
+    write_value(w, at);
+    lua_pop(L, 1);
+  }
+  put_text(w, "]");
+}
+
+static void write_members(writer *w, const place *at) {
+  lua_State *L = w->L;
+  put_text(w, "{");
+  lua_pushnil(L);
+  for (bool is_first = true; lua_next(L, at->parent); is_first = false) {
+    if (!is_first) put_text(w, ",");
+    if (lua_type(L, -2) == LUA_TSTRING) {
+      put_string(w, -2);
+    } else {
+      call_with_key(L, "name", at->parent);
+      put_string(w, -1);
+      lua_pop(L, 1);
+    }
+    put_text(w, ":");
+    write_value(w, at);
+    lua_pop(L, 1);
+  }
+  put_text(w, "}");
+}
+
+static void write_table(writer *w) {
+  lua_State *L = w->L;
+  if (++w->depth > DEPTH_MAX || !lua_checkstack(L, 12)) {
+    lua_pushfstring(L, "Cannot serialise, excessive nesting (%d)", w->depth);
+    lua_error(L);
+  }
+  int table = lua_gettop(L);
+  shape s = {0};
+  read_metatable(w, table, &s);
+  if (!s.is_proxy) read_keys(w, table, &s);
+  place inside = {table, 0, is_marked(L, SPELLINGS, table), is_marked(L, DIGITS, table)};
+  if (s.is_array) {
+    write_items(w, &inside, &s);
+  } else {
+    if (w->options.is_strict && s.has_pairs) fail(L, PROXY);
+    write_members(w, &inside);
+  }
+  w->depth--;
+}
+
+static void write_value(writer *w, const place *at) {
+  lua_State *L = w->L;
+  int type = lua_type(L, -1);
+  if (type == LUA_TSTRING) {
+    if (!at->has_digits || !put_spelling(w, at)) put_string(w, -1);
+  } else if (type == LUA_TNUMBER) {
+    if (at->has_spellings || !put_number(w)) put_spelling(w, at);
+  } else if (type == LUA_TTABLE) {
+    write_table(w);
+  } else if (type == LUA_TBOOLEAN) {
+    put_text(w, lua_toboolean(L, -1) ? "true" : "false");
+  } else if (type == LUA_TLIGHTUSERDATA && !lua_touserdata(L, -1)) {
+    put_text(w, "null");
+  } else {
+    put_spelling(w, at);
+  }
+}
+
+static int encode(lua_State *L) {
+  char small[SMALL];
+  writer w = {L, *(const options *)lua_touserdata(L, OPTIONS), small, small, small + SMALL, 0};
+  lua_settop(L, 1);
+  lua_settop(L, MEMO);
+  lua_pushvalue(L, 1);
+  write_value(&w, &(place){0});
+  if (!w.options.is_private && !sdm_is_utf8(w.data, w.at)) {
+    lua_getfield(L, RULES, "on_binary");
+    lua_call(L, 0, 0);
+  }
+  lua_pushlstring(L, w.data, (size_t)(w.at - w.data));
+  return 1;
+}
+
+static bool is_set(lua_State *L, int table, const char *name) {
+  lua_getfield(L, table, name);
+  bool found = lua_toboolean(L, -1);
+  lua_pop(L, 1);
+  return found;
+}
+
+/* core.json_writer(settings, rules, arrays, spellings, digits) -> function(value) -> text */
+int sdml_json_writer(lua_State *L) {
+  enum { ARGUMENTS = 5 };
+  for (int i = 1; i <= ARGUMENTS; i++) luaL_checktype(L, i, LUA_TTABLE);
+  lua_settop(L, ARGUMENTS);
+  options chosen = {is_set(L, 1, "is_strict"), is_set(L, 1, "keeps_floats"),
+                    is_set(L, 1, "is_private"), is_set(L, 2, "array_mt")};
+  *(options *)lua_newuserdata(L, sizeof chosen) = chosen;
+  lua_replace(L, 1);
+  lua_pushcclosure(L, encode, ARGUMENTS);
+  return 1;
+}
