@@ -189,6 +189,7 @@ void sdml_add_decoder(lua_State *L);
 void sdml_add_json_read(lua_State *L);
 int sdml_json_writer(lua_State *L); /* core.json_writer */
 void sdml_add_buffer(lua_State *L);
+void sdml_add_csv(lua_State *L);
 void sdml_add_polling(lua_State *L);
 void sdml_add_lease(lua_State *L);
 

@@ -187,6 +187,7 @@ static void add_functions(lua_State *L) {
   sdml_add_decoder(L);
   sdml_add_json_read(L);
   sdml_add_buffer(L);
+  sdml_add_csv(L);
   sdml_add_polling(L);
   sdml_add_lease(L);
   sdml_add_printer(L);

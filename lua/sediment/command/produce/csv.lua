@@ -1,4 +1,5 @@
 -- --format csv and tsv: a header, then a record for each row.
+local core = require "sediment.core"
 local csv = require "sediment.csv"
 local fields = require "sediment.command.produce.fields"
 local headers = require "sediment.command.produce.header"
@@ -21,7 +22,7 @@ end
 ---@return table layout the column of each role, and the member names of the JSON object
 local function layout_of(sink, header)
   local given, seen = sink.given, {}
-  local layout = { members = {}, header = header } ---@type table<string, any>
+  local layout = { members = {}, unnamed = {}, header = header } ---@type table<string, any>
   -- Unnamed columns at the end may be mere padding, so a row can omit them.
   local required = {}
   for i, name in ipairs(header) do required[i] = name end
@@ -55,21 +56,9 @@ local function layout_of(sink, header)
       sink:warn("this row is used as the header, but '%s' looks like data", name)
     end
     seen[name], layout.members[i] = true, json.quote(names[i]) .. ":"
+    layout.unnamed[i] = name == ""
   end
   return layout
-end
-
----@param layout table
----@param row table
----@return string
-local function to_object(layout, row)
-  local members = {}
-  for i, name in ipairs(layout.members) do
-    if row[i] ~= "" or layout.header[i] ~= "" then
-      members[#members + 1] = name .. json.quote(row[i])
-    end
-  end
-  return "{" .. table.concat(members, ",") .. "}"
 end
 
 --- A stray quote can pair up with another one many rows later.
@@ -128,7 +117,8 @@ local function append_row(sink, layout, row)
   if row[1]:find "^[Tt][Oo][Tt][Aa][Ll]:?$" then
     sink:warn "this row looks like a total, but is read as data"
   end
-  local key, value = row[layout.key], row[layout.value] or to_object(layout, row)
+  local key = row[layout.key]
+  local value = row[layout.value] or core.csv_object(layout.members, row, layout.unnamed)
   if layout.delimiter == ";" and ("\n" .. row.text .. "\n"):find "\n%-?[%d.]+,%d+\n" then
     sink:warn "numbers with a decimal comma are stored as they are written"
   end
@@ -190,6 +180,7 @@ return function(source, sink)
     max_row_bytes = sink.row_limit,
   }))
   reader.read_size = 1 -- Only the detection of the delimiter is worth waiting for more input.
+  reader.named_fields = headers.NAMED_FIELDS
   local rows, index, is_short, unread = headers.find(reader, given, not source.size)
   if not rows[1] and given.header_line and source.bytes > 0 then
     sink.reject("there is no header at or after line %.0f", given.header_line)

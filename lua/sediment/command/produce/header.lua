@@ -4,6 +4,8 @@ local lua_source = require "sediment.base.lua_source"
 
 local header = {}
 
+header.NAMED_FIELDS = 6 -- those that `read_row` sets, and `text`
+
 local LOOKAHEAD = 12
 local MISSING = lua_source.set "na n/a #n/a nan null none inf -inf - ? \\n" -- instead of a number
 
@@ -24,19 +26,16 @@ end
 ---@return table?
 function header.read_row(reader)
   while true do
-    local row, problem = reader:read()
+    local row, problem = reader:read() ---@type table?, string?
     if problem then return { line = reader.line, filled = 0, problem = reader.problem } end
     if not row then return nil end
     local filled = 0
-    for _, field in ipairs(row) do
-      filled = filled + (field ~= "" and 1 or 0)
+    for i = 1, #row do
+      if row[i] ~= "" then filled = filled + 1 end
     end
-    rawset(row, "line", reader.line)
-    rawset(row, "filled", filled)
-    rawset(row, "raw", reader.raw)
-    rawset(row, "trimmed", reader.trimmed)
     local count = header.skipped(reader)
-    rawset(row, "skipped_before", count)
+    row.line, row.raw, row.trimmed = reader.line, reader.raw, reader.trimmed
+    row.filled, row.skipped_before = filled, count
     if filled > 0 then return row end
     skipped[reader] = { count = count + 1, line = reader.line }
   end
