@@ -73,7 +73,7 @@ describe("overdue retention", function()
   end)
 
   for _, line in ipairs {
-    "run s.lua --follow --quiet --store store", "cat t --follow --store store",
+    "run s.lua --follow --no-commit --quiet --store store", "cat t --follow --store store",
     "produce t pipe --store store", "copy --follow store t replica",
   } do
     it("is reported by sediment " .. line, function()

@@ -1,5 +1,6 @@
 -- Drives the runs of job/runner.lua on the caller's thread, as `sediment run` does.
 local ScriptFile = require "sediment.job.script_file"
+local check = require "sediment.base.check"
 local errors = require "sediment.base.errors"
 local runner = require "sediment.job.runner"
 
@@ -39,13 +40,15 @@ local function to_end(run)
   run:finish()
 end
 
-local function open(open_once, host)
+local function open(open_once, options, host)
   if not host.retry then return open_once() end
   while not host.should_stop() do
     host.forget_appends()
     local run, message, code = catch(open_once)
     if run then return run end
-    if not host.will_retry(message) then errors.fail(code, message) end
+    -- Another run has the job, and only store:job stands by.
+    local is_taken = code == "busy" and not options.counts and check.is_local(options.store)
+    if is_taken or not host.will_retry(message) then errors.fail(code, message) end
     host.sleep(host.retry:fail(message, code))
   end
   fail_by_signal()
@@ -57,7 +60,7 @@ local function run_all(script, options, host)
     return runner.open(script, options, host)
   end
   while true do
-    local run = open(open_once, host)
+    local run = open(open_once, options, host)
     local _, message, code = catch(run.call_or_close, run, to_end)
     if not message then
       run:close()

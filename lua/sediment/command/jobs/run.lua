@@ -1,7 +1,6 @@
 -- sediment run: a user's script over the records of a store, or of one partition's folder.
 -- job/runner.lua runs it; this file has the arguments, signals, progress and messages.
 local Retry = require "sediment.scheduler.retry"
-local check = require "sediment.base.check"
 local overdue = require "sediment.command.store.overdue"
 local pause = require "sediment.command.terminal.pause"
 local sediment = require "sediment"
@@ -29,9 +28,10 @@ local run = { summary = "Run a Lua script over records." }
 run.description = [[
 Calls the script's on_record for each record of its topics. In a store, the script's consumer group
 commits every commit_every records and at the end, and the next run resumes there. Delivery is at
-least once: if a run is killed, uncommitted records are redelivered. With checkpoint = true, the
-script's state is saved with each commit; with exactly_once = true, so are the records that it
-writes. See docs/jobs.md for the script format.]]
+least once: if a run is killed, uncommitted records are redelivered. The tables and windows that the
+script declares are committed with its position, so each record counts once in them. With --follow,
+it retries after a failure such as a full disk, and maintains a local store. See docs/jobs.md for
+the script format.]]
 
 --- The clock that jobs are given. Tests set another.
 run.clock = { monotonic_ms = core.monotonic_ms, wall_ms = core.wall_ms }
@@ -99,8 +99,8 @@ local function host_of(self, given)
     if given.quiet or not next(replaced) then return end
     host.notify(("--from moved group '%s', replacing %s"):format(text.escaped(group), impact.commits(replaced)))
   end
-  if given.follow and self.store and not check.is_local(self.store) then
-    host.retry, host.sleep = Retry.new("job", host.notify), pause
+  if given.follow and self.store then
+    host.retry, host.sleep = Retry.new("job", host.notify, self.store), pause
     host.forget_appends = pending.forget_failures
     function host.will_retry(message) return not core.caught_signal() and host.retry:is_transient(message) end
   end
@@ -177,6 +177,7 @@ function run.execute(given)
   if given.partition then return over_partition(self, given) end
   local function on_readonly() text.complain("sediment run", "no write access: the store is opened read-only") end
   local options = { appends_to = "all", on_readonly = given.no_commit and not self.script.dead_letter and on_readonly }
+  options.maintains = given.follow and not given.no_commit
   if self.script.exactly_once then options.transactional_id = runner.transactional_id(given.group or self.script.group) end
   if self.script.exactly_once and not self.script.checkpoint then options.state_dir = given.state_dir end
   return stores.with(given, options, function(store) return over_store(self, store, given) end)

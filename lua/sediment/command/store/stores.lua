@@ -1,6 +1,6 @@
 -- Which store a command is about, and opening it.
 --
--- Only `maintain` applies retention and compaction, and `put` and `delete` when they are overdue.
+-- Only `maintain` and `run --follow` apply retention and compaction, and `put` and `delete` when they are overdue.
 local sediment = require "sediment"
 local address = require "sediment.base.address"
 local core = require "sediment.core"
