@@ -169,6 +169,34 @@ it("closes windows over transactional input in several partitions", function()
   assert.equal("1000=4 2000=4 3000=4", support.words(store:topic(names.out):records()))
 end)
 
+it("empties the declared tables and windows that it writes when it starts again", function()
+  local producer = contract.open { transactional_id = names.input }
+  local topic = assert(producer:topic(names.input))
+  for i = 0, 5 do
+    assert(producer:transaction(function(tx)
+      tx:append(topic, "k", "", { timestamp = 1000 + i * 500, partition = i % 2 })
+    end))
+  end
+  for p = 0, 1 do contract.await(function() return #support.contents(input, p) == 3 end) end
+  local prices = assert(store:kv(names.out))
+  assert(prices:put("k", 5))
+  local function close(key, n, _, _, db)
+    assert(db[names.counts]:incr(key, n * tonumber(db[names.out]:get(key)), { init = 0 }))
+  end
+  for _, run in ipairs { {}, {}, { from = "earliest" }, { schema = 2 } } do
+    local job = start({
+      tables = { [names.counts] = {}, [names.out] = {} }, idle_ms = 50, order = "timestamp",
+      windows = { [names.windows] = { size_ms = 1000, idle_ms = 0, on_close = close } },
+      schema = run.schema,
+      on_record = function(r, db)
+        db[names.windows]:add(r.key, r, function(n) return (n or 0) + 1 end)
+      end,
+    }, { from = run.from })
+    drain(job)
+    assert.same({ "30", "5", {} }, { count "k", prices:get "k", job:stats().warnings })
+  end
+end)
+
 it("runs a script without exactly_once", function()
   for round = 1, 2 do
     local seen = {}

@@ -6,6 +6,7 @@ local Batch = require "sediment.table.kv.job_batch"
 local SkippedRecords = require "sediment.job.input.skipped_records"
 local check = require "sediment.base.check"
 local committer = require "sediment.job.commit"
+local declared = require "sediment.job.declared"
 local deep_copy = require "sediment.base.deep_copy"
 local disk = require "sediment.job.disk"
 local ends = require "sediment.job.input.ends"
@@ -16,6 +17,7 @@ local late_records = require "sediment.job.window.late"
 local merge = require "sediment.job.input.merge"
 local offsets = require "sediment.local.offsets"
 local record_tables = require "sediment.consumer.record_tables"
+local returned_failures = require "sediment.job.returned_failures"
 local schedule = require "sediment.job.commit.schedule"
 local sources = require "sediment.job.input.source"
 local step = require "sediment.job.step"
@@ -83,6 +85,7 @@ local REDELIVERED = "the records since the last commit are delivered again by th
 ---@field tick_at? integer
 ---@field commit_bytes? integer
 ---@field handles? sediment.job.handles
+---@field has_returned_failure? boolean
 
 --- One run of a job. After a method has raised a failure, close it unless `recover` returns true.
 --- After a transient failure or the code RESTART, a new run follows with its `next_options`.
@@ -183,7 +186,10 @@ local function begin(run)
   start_clocks(run)
   if has_output(run) then note_change(run) end
   if run.resetting then
-    committer.reset(run, function() call_hook(run, "on_reset", run.script_store) end)
+    committer.reset(run, function()
+      declared.empty(run)
+      call_hook(run, "on_reset", run.script_store)
+    end)
     note_change(run)
     commit(run)
   end
@@ -408,6 +414,7 @@ end
 ---@param host sediment.job.host
 ---@return sediment.job.run
 function runner.open(given, options, host)
+  given = returned_failures.watch(declared.bind(given), options, host.notify)
   local script, fetching_formats = formats.apply(given, options.store, options.partition)
   local source = open_source(script, options, host)
   local counts = options.counts or { records = 0, dead_letters = 0, late = 0 }

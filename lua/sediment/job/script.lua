@@ -2,6 +2,7 @@
 local check = require "sediment.base.check"
 local cluster_configs = require "sediment.topic.cluster_configs"
 local core = require "sediment.core"
+local declared = require "sediment.job.declared"
 local offsets = require "sediment.local.offsets"
 local records = require "sediment.format.records"
 local transient = require "sediment.base.transient"
@@ -167,7 +168,7 @@ local FIELDS = {
   on_corrupt = "function", isolation = "word", checkpoint = "boolean", schema = "string",
   rebuild = "boolean", order = "word", idle_ms = "number", on_tick = "function", tick_ms = "number",
   on_commit = "function", on_reset = "function", exactly_once = "boolean", key_format = "format",
-  format = "format",
+  format = "format", tables = "table", windows = "table",
 }
 local WORDS = {
   commit_every = { [false] = "false" }, on_corrupt = { fail = '"fail"', skip = '"skip"' },
@@ -198,7 +199,7 @@ local function problem_of(given)
   if given.key and given.exactly_once and not given.checkpoint then
     return "key: with checkpoint = false there is no state to select; use a table"
   end
-  for _, name in ipairs { "schema", "rebuild", "on_reset" } do
+  for _, name in ipairs { "schema", "on_reset" } do
     local lacks_state = given[name] ~= nil and given.checkpoint == nil
     if lacks_state then return name .. ": requires checkpoint = true" end
   end
@@ -272,9 +273,13 @@ function script.new(given, chunk, readers)
   for name in pairs(FIELDS) do self[name] = given[name] end -- It may inherit some.
   for name, value in pairs(given) do self[name] = value end
   if check.whole(self.schema) then self.schema = core.key(self.schema) end
+  local problem = declared.complete(self)
   if self.exactly_once and self.checkpoint == nil then self.checkpoint = true end
-  local problem = problem_of(self) or take_topics(self, readers)
+  problem = problem or problem_of(self) or take_topics(self, readers)
   if problem then return nil, problem end
+  self.is_declared = self.tables ~= nil or self.windows ~= nil
+  -- A compacted log cannot rebuild the totals of windows.
+  if self.rebuild == nil and next(self.windows or {}) then self.rebuild = false end
   self.chunk, self.handler, self.has_commit_every = chunk, script.handler(chunk), true
   if self.commit_every == nil then self.commit_every, self.has_commit_every = 1000, false end
   self.idle_ms, self.tick_ms = math.floor(self.idle_ms or 500), math.floor(self.tick_ms or 1000)

@@ -53,6 +53,7 @@ function File.refresh(script, options, notify)
     errors.fail("script", transient.note(NOT_RELOADED .. message))
   end
   fresh.reload, options.needs_fresh_script = script.reload, false
+  script.tables, script.windows = nil, nil
   for name, value in pairs(script) do -- The host may keep it, but not what its functions hold.
     if type(value) == "function" then script[name] = nil end
   end

@@ -12,6 +12,7 @@ local GroupPositions = require "sediment.job.commit.group_positions"
 local Output = require "sediment.job.output"
 local Positions = require "sediment.job.commit.positions"
 local TableJob = require "sediment.job.commit.table_job"
+local declared = require "sediment.job.declared"
 local disk = require "sediment.job.disk"
 local errors = require "sediment.base.errors"
 local intervals = require "sediment.job.commit.intervals"
@@ -65,20 +66,22 @@ end
 -- ---- starting ----
 
 local function must_reset(run, saved, reason)
-  if not (run.script.on_reset or run.windows) then return false end
+  local has_reset = run.script.on_reset or run.script.is_declared
+  if not (has_reset or run.windows) then return false end
   if saved then return saved.resetting end -- The last run may have been killed in on_reset.
-  if run.script.on_reset then return reason ~= nil end
+  if has_reset then return reason ~= nil end
   return run.from ~= nil -- Without on_reset, only `from` empties the windows.
 end
 
-local function outcome_of(script, saved)
+local function outcome_of(run, saved)
   if saved then return "keeping the state" end
-  if script.checkpoint or script.on_reset then return "starting again from an empty state" end
+  if run.checkpoint or declared.can_reset(run) then return "starting again from an empty state" end
+  if run.script.is_declared then return "starting again, but keeping some of its output" end
   return "keeping its tables"
 end
 
 local function start_notice(run, saved, reason)
-  local notice = reason and reason .. "; " .. outcome_of(run.script, saved)
+  local notice = reason and reason .. "; " .. outcome_of(run, saved)
   if not (run.replay and run.replay.unread[1]) then return notice end
   if not notice then return OLDER .. MUTED end
   return notice .. ", and catching up with the committed output" .. MUTED

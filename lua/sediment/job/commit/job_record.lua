@@ -119,6 +119,7 @@ function JobRecord.load(run, commits)
   end
   self.is_missing = newest.record ~= nil and self.facts ~= record
   for name in pairs(job_commit.set_of(self.facts.outputs)) do self.outputs[name] = true end
+  for name in pairs(job_commit.map_of(self.facts.own)) do self.outputs[name] = true end
   return self
 end
 

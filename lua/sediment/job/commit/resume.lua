@@ -1,6 +1,7 @@
 -- Decides whether a job with tables resumes from its group's commits, starts again, or must stop.
 -- Its tables are cleared unasked only if the log can rebuild them.
 local check = require "sediment.base.check"
+local declared = require "sediment.job.declared"
 local errors = require "sediment.base.errors"
 local history = require "sediment.job.output.history"
 local job_commit = require "sediment.metadata.job_commit"
@@ -151,7 +152,7 @@ end
 
 local function start_again(run, saved, reason, verdict)
   local loss = run.positions:loss(saved)
-  if not run.script.on_reset then
+  if not declared.can_reset(run) then
     -- Windows ignore tombstones, and a compacted log cannot rebuild their totals.
     local can_rebuild = verdict == "missed" and not (loss or run.windows)
     stop.with_tables(reason .. ", and it has no on_reset", can_rebuild)

@@ -16,7 +16,8 @@ local REBUILD_CHOICES = HEAD .. "  choose one:\n" .. START_AGAIN .. "    %s\n" .
 local TABLES_HEAD = HEAD .. "  its tables are unchanged; choose one:\n"
 local TABLE_CHOICES = TABLES_HEAD .. [[
     --keep-state     continues with the tables as they are
-    --from earliest  empties the windows, calls on_reset, and writes all the output again
+    --from earliest  empties the windows, calls on_reset, and writes all the output again;
+                     it also empties the declared tables that the job writes, unless they have keep
     --from latest    does the same, but skips what the log holds]]
 local TABLE_REBUILD_CHOICES = TABLES_HEAD .. [[
     define on_reset to empty the tables; the job then rebuilds them from the log

@@ -106,7 +106,9 @@ function TableJob:resume(saved)
   if not saved then self.epoch = self.serial + 1 end
   self.committed, self.renew_at = {}, run.is_cluster and 0 or math.huge
   note_commits(self)
-  output:restore(saved, job_commit.set_of(self.record.facts.outputs))
+  -- What a declaration empties must be remembered even if the group's commits are gone.
+  local outputs = run.script.is_declared and self.record.outputs
+  output:restore(saved, outputs or job_commit.set_of(self.record.facts.outputs))
   output.is_done = saved ~= nil and saved.is_done
   output.lacks_commits = not (saved or run.from ~= nil or run.resetting)
   run.unsaved = true

@@ -22,7 +22,7 @@ function Job:__tostring() return ("sediment.job (%s)"):format(self.name) end
 local OPTIONS = { from = true, keep_state = "boolean", state_dir = "string" }
 local GROUP_MAX = 32000
 local NO_CHECKPOINTS = "job: saving a checkpoint would block the scheduler; keep the state in " ..
-  "tables, with exactly_once = true and checkpoint = false"
+  "the script's `tables`, which imply exactly_once = true and checkpoint = false"
 local DIFFERS = "topic '%s' differs from the script's definition in %s, and is left as it is"
 
 --- What differs between a local store and a cluster.

@@ -210,8 +210,9 @@ function partitions.loss(input, first, compaction_counts)
   if input.start > first then
     return ("offsets %.0f to %.0f of %s were deleted"):format(first, input.start - 1, input.name)
   end
-  if compaction_counts and has_gaps(input, first) then
-    return input.name .. " was compacted, and the script has rebuild = false"
+  local has_only_markers = input.is_overdue and not input.may_have_gaps -- on a cluster
+  if compaction_counts and not has_only_markers and has_gaps(input, first) then
+    return input.name .. " was compacted, and the script has windows or rebuild = false"
   end
 end
 

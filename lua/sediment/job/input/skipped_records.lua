@@ -5,7 +5,7 @@ local core = require "sediment.core"
 local DELETED = "warning: %s-%d: offsets %.0f to %.0f were deleted before they were read; " ..
   "the run skips these expired records"
 local COMPACTED = "warning: compaction has removed records of topic '%s' before the job read " ..
-  "them, so its totals lack them; set min.compaction.lag.ms to the longest time between its runs"
+  "them, so its results lack them; set min.compaction.lag.ms to the longest time between its runs"
 
 ---@class sediment.job.skipped_records
 ---@field run sediment.job.run

@@ -5,6 +5,7 @@ local StateTopics = require "sediment.job.commit.state_topics"
 local Windows = require "sediment.job.window.closing"
 local coalescing = require "sediment.job.output.coalescing"
 local conditions = require "sediment.job.output.conditions"
+local declared = require "sediment.job.declared"
 local disk = require "sediment.job.disk"
 local errors = require "sediment.base.errors"
 local history = require "sediment.job.output.history"
@@ -102,12 +103,12 @@ function Output:restore(saved, outputs)
 end
 
 --- Returns the marks for the next commit. A job that has lost one of those topics starts again if
---- it has `on_reset`, and otherwise stops.
+--- it can clear its results, and otherwise stops.
 ---@param past? sediment.job.history
 ---@return sediment.job.marks
 function Output:check_state_topics(past)
   local marks, reason = self.state_topics:check(past)
-  if reason and self.run.script.on_reset then errors.fail("resync", reason) end
+  if reason and declared.can_reset(self.run) then errors.fail("resync", reason) end
   if reason then stop.with_remedy(reason, RESTORE_STORE) end
   return marks
 end

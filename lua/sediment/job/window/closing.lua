@@ -5,6 +5,7 @@ local check = require "sediment.base.check"
 local core = require "sediment.core"
 local ends = require "sediment.job.input.ends"
 local errors = require "sediment.base.errors"
+local partitions = require "sediment.job.input.partitions"
 local take_options = require "sediment.job.window.options"
 local usage = require "sediment.base.usage"
 local windows = require "sediment.job.window"
@@ -17,6 +18,8 @@ local CHANGED = "the %s of the windows in topic '%s' has changed from %s to %s; 
   "or empty the windows with --from"
 local PARTIAL = "warning: the windows in topic '%s' begin in the middle of the input, so their " ..
   "first results lack the earlier records"
+local INCOMPLETE = "warning: the windows in topic '%s' start again, and their first results may " ..
+  "lack records: %s"
 local ORPHANED = "topic '%s' has windows, but group '%s' has no commits, so records would be " ..
   "added twice; empty the windows with --from"
 
@@ -80,15 +83,20 @@ function Set:open(store, name, given)
   return (setmetatable(window, windows.class))
 end
 
--- The header tells later runs that the windows have had all records since.
-local function create(run, window)
+local function warn_of_missing_records(run, window)
   local positions = run.source:positions()
   for _, input in ipairs(run.positions.inputs) do
     if positions[input.topic][input.partition] > input.start then
-      run.notify(PARTIAL:format(window.name))
-      break
+      return run.notify(PARTIAL:format(window.name))
     end
+    local loss = run.resetting and partitions.loss(input, 0, true)
+    if loss then return run.notify(INCOMPLETE:format(window.name, loss)) end
   end
+end
+
+-- The header tells later runs that the windows have had all records since.
+local function create(run, window)
+  warn_of_missing_records(run, window)
   window.undone = false
   windows.refresh(window)
   windows.advance(window, 0)

@@ -23,7 +23,7 @@ function order.source(run)
   for _, window in ipairs(windows.list) do
     grace, size = math.max(grace, window.grace), math.min(size, window.size)
   end
-  windows.outliers = Outliers.new(run, grace + size)
+  windows.outliers = Outliers.new(run, grace, size)
   function source.is_from_future(record, ...)
     local is_ahead = record.timestamp > windows:at_most_now(record.timestamp) + grace + SKEW_MS
     -- The clock may have passed it by the time it leaves its queue.

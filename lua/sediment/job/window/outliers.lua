@@ -7,23 +7,27 @@ local must = errors.must
 
 local SAMPLE = 50 -- Fewer old records are taken for late ones, unless the log ends.
 local MOST_AHEAD = 10 -- of those may be ahead too, as if one of several clocks is wrong
+local OWN_GAP_MS = 60000 -- the most that a window's size adds to `own_gap`
 local FAR = 10 -- gaps; without an earlier time, a few nearer records are taken for late ones
 local AHEAD = "warning: a time that was added to the windows of '%s' is far ahead of its " ..
   "record's timestamp, so it closes no window"
 
 ---@class sediment.window.outliers
 ---@field run table from job/runner.lua
----@field gap integer by which an outlier is ahead of its neighbors
+---@field gap integer by which a payload's time is ahead if it is an outlier
+---@field own_gap integer the same for a record's own timestamp and its neighbors
 ---@field found table<string, true> by a merge, which has read them ahead
 ---@field read? { topic: string, partition: integer, from: integer, to: integer, times: table }
 local Outliers = {}
 Outliers.__index = Outliers
 
 ---@param run table
----@param gap integer
+---@param grace integer
+---@param size number
 ---@return sediment.window.outliers
-function Outliers.new(run, gap)
-  return setmetatable({ run = run, gap = gap, found = {} }, Outliers)
+function Outliers.new(run, grace, size)
+  local own_gap = grace + math.min(size, OWN_GAP_MS)
+  return setmetatable({ run = run, gap = grace + size, own_gap = own_gap, found = {} }, Outliers)
 end
 
 local function id_of(record)
@@ -63,7 +67,7 @@ end
 ---@param following fun(i: integer): table? the next records, as far as they are at hand
 ---@return boolean
 function Outliers:check(record, previous, following)
-  local limit = record.timestamp - self.gap
+  local limit = record.timestamp - self.own_gap
   if previous >= limit or are_next_ahead(record, limit, following) then return false end
   -- A few records count only if they are nearer to the earlier ones than to this.
   local middle = previous > self.gap and math.min(limit, (previous + record.timestamp) / 2)

@@ -1,0 +1,173 @@
+-- The fields `tables` and `windows` of a script. The job opens them before `init`, as the fields of
+-- its `state`, and empties the tables that it has written when it starts again.
+local check = require "sediment.base.check"
+local core = require "sediment.core"
+local errors = require "sediment.base.errors"
+local keyed = require "sediment.table.values.key_format"
+
+local must, unpack = errors.must, rawget(table, "unpack") or unpack
+
+local declared = {}
+
+local NONE = {}
+local IMPLIED = "%s: it implies exactly_once = true and checkpoint = false"
+
+-- ---- the script ----
+
+local function entry_problem(script, field, name, options)
+  if type(name) ~= "string" or type(options) ~= "table" then
+    return "NAME = { options } expected for each"
+  end
+  local is_legal, why = core.check_topic_name(name)
+  if not is_legal then return why end
+  if field == "windows" then
+    local is_table = type(script.tables) == "table" and script.tables[name]
+    return is_table and ("'%s' is also in tables"):format(name)
+  end
+  if options.keep ~= nil and type(options.keep) ~= "boolean" then
+    return ("%s: keep: boolean expected, got %s"):format(name, check.shown(options.keep))
+  end
+end
+
+--- Sets the fields that a declaration implies.
+---@param script table
+---@return string? problem
+function declared.complete(script)
+  for _, field in ipairs { "tables", "windows" } do
+    if type(script[field]) == "table" then
+      if script.exactly_once == false or script.checkpoint then return IMPLIED:format(field) end
+      script.exactly_once, script.checkpoint = true, false
+      for name, options in pairs(script[field]) do
+        local problem = entry_problem(script, field, name, options)
+        if problem then return field .. ": " .. problem end
+      end
+    end
+  end
+end
+
+-- ---- opening ----
+
+-- Passes `db` after the usual arguments.
+local function with_db(f, count, db)
+  if type(f) ~= "function" then return f end
+  return function(...)
+    local arguments = { ... }
+    arguments[count + 1] = db
+    return f(unpack(arguments, 1, count + 1))
+  end
+end
+
+local function open(store, method, name, options)
+  local ok, handle, message = pcall(store[method], store, name, options)
+  if not ok then error(("%s '%s': %s"):format(method, name, check.bare(tostring(handle))), 0) end
+  return handle or error(message, 0)
+end
+
+local function open_table(store, name, given, db)
+  local options = check.copy_with(given, "keep")
+  options.on_change = with_db(given.on_change, 3, db)
+  if options.coalesce == nil then options.coalesce = true end
+  return open(store, "kv", name, options)
+end
+
+local function open_window(store, name, given, db)
+  local options = check.copy_with(given, "on_close", with_db(given.on_close, 4, db))
+  options.on_late = with_db(given.on_late, 3, db)
+  return open(store, "window", name, options)
+end
+
+-- Windows close in this order. A shorter one comes first, since its on_close may add to a longer.
+local function by_size(windows)
+  local names = check.sorted_keys(windows)
+  table.sort(names, function(a, b)
+    local of_a, of_b = core.duration_ms(windows[a].size_ms), core.duration_ms(windows[b].size_ms)
+    if of_a and of_b and of_a ~= of_b then return of_a < of_b end
+    return a < b
+  end)
+  return names
+end
+
+local function open_all(script, store, db)
+  local handles, class = {}, getmetatable(db) or {}
+  class.__index = handles
+  setmetatable(db, class)
+  for _, name in ipairs(check.sorted_keys(script.tables or NONE)) do
+    handles[name] = open_table(store, name, script.tables[name], db)
+  end
+  for _, name in ipairs(by_size(script.windows or NONE)) do
+    handles[name] = open_window(store, name, script.windows[name], db)
+  end
+end
+
+--- Returns the script of one run.
+---@param script table
+---@return table
+function declared.bind(script)
+  if not script.is_declared then return script end
+  local bound, on_corrupt = { seeded = {} }, script.on_corrupt
+  bound.has_store = script.init or script.on_commit or script.on_done
+  if type(on_corrupt) == "function" then
+    function bound.on_corrupt(...) return with_db(on_corrupt, 5, bound.db)(...) end
+  end
+  function bound.init(db, store)
+    bound.db = db
+    open_all(script, store, db)
+    if not script.init then return end
+    script.init(db, store)
+    for name in pairs(script.exactly_once and script.tables or NONE) do
+      bound.seeded[name] = check.copy_with(keyed.unwrap(db[name]).target.versions, false)
+    end
+  end
+  return setmetatable(bound, { __index = script })
+end
+
+-- ---- starting again ----
+
+local function is_emptied(script, name)
+  local options = (script.tables or NONE)[name]
+  if not options or options.keep then return false end
+  for _, input in ipairs(script.reads) do
+    if input == name then return false end
+  end
+  return true
+end
+
+-- Whether the job can write a topic again without repeating some of its results.
+local function is_rebuilt(script, name)
+  local windows = script.windows or NONE
+  if (script.tables or NONE)[name] then return is_emptied(script, name) end
+  if windows[name] or windows[name:match "^(.*)%.late$"] then return true end
+  return name == script.dead_letter or not script.has_store -- It could not write that any more.
+end
+
+--- Whether starting again leaves nothing of the job's earlier results.
+---@param run sediment.job.run
+---@return boolean
+function declared.can_reset(run)
+  if run.script.on_reset then return true end
+  if not run.script.is_declared then return false end
+  for name in pairs(run.storage.record.outputs) do
+    if not is_rebuilt(run.script, name) then return false end
+  end
+  return true
+end
+
+--- Empties the tables that the job has written, except for what `init` has just put there.
+---@param run sediment.job.run
+function declared.empty(run)
+  local script = run.script
+  if not script.is_declared then return end
+  for _, name in ipairs(check.sorted_keys(run.storage.record.outputs)) do
+    if is_emptied(script, name) then
+      -- The old keys and values need not fit the script's present formats.
+      local plain = must(run.script_store:kv(name, { ordered = script.tables[name].ordered }))
+      local seeded = script.seeded[name] or NONE
+      plain.target.is_emptied = true
+      for key in plain:pairs() do
+        if not seeded[key] then must(plain:delete(key)) end
+      end
+    end
+  end
+end
+
+return declared
