@@ -546,6 +546,10 @@ define bench_module
 build/bench/$(1)/floor.so: bench/lua_floor.c bench/workload.c bench/floors.c $$(wildcard bench/*.h) build/libsediment.a Makefile
 	@mkdir -p $$(@D)
 	$$(COMPILE) $$(CFLAGS_$(1)) -shared -o $$@ $$(filter %.c,$$^) build/libsediment.a $$(LDLIBS)
+
+build/bench/$(1)/sqlite_module.so: bench/applications/sqlite_module.c Makefile
+	@mkdir -p $$(@D)
+	$$(COMPILE) $$(CFLAGS_$(1)) -shared -o $$@ $$< -lsqlite3
 endef
 $(eval $(call bench_module,5.4))
 $(eval $(call bench_module,luajit))
@@ -569,6 +573,7 @@ bench:  ## run the local benchmarks, against the machine's limits and other stor
 	  (eval "$$(sh tools/env.sh $$lua)"; LUA_CPATH="build/bench/$$v/?.so;$$LUA_CPATH" $$lua bench/figures.lua $(ARGS)) || exit 1; done
 	@$(MAKE) bench-ratios
 	@$(MAKE) bench-kv
+	@$(MAKE) bench-applications
 	@$(MAKE) bench-tables
 	@$(MAKE) bench-transactions
 	@$(MAKE) bench-jobs
@@ -639,6 +644,14 @@ bench-kv:  ## compare store:kv with LMDB on both Luas (KEYS=10000)
 	  rm -rf build/bench/data/kv; (eval "$$(sh tools/env.sh "$$lua")"; \
 	  LUA_PATH="bench/?.lua;$$LUA_PATH" LUA_CPATH="build/bench/5.4/?.so;$$LUA_CPATH" \
 	  "$$lua" bench/tables/kv.lua build/bench/data/kv $$keys) || exit 1; done; done; rm -rf build/bench/data/kv
+
+.PHONY: bench-applications
+bench-applications:  ## compare whole programs with SQLite and LMDB (ONLY=totals ROUNDS=3)
+	@sh tools/check-numbers.sh ROUNDS '$(ROUNDS)'
+	@+$(call BUILD_BENCH,bench,5.4/lmdb_module.so $(patsubst %,build/bench/%/sqlite_module.so,5.4 luajit) built)
+	@for lua in '$(LUA54)' '$(LUAJIT)'; do (eval "$$(sh tools/env.sh "$$lua")"; \
+	  LUA_PATH="bench/?.lua;$$LUA_PATH" LUA_CPATH="build/bench/$$(sh tools/lua-kind.sh "$$lua")/?.so;$$LUA_CPATH" \
+	  "$$lua" bench/applications/init.lua build/bench/data/applications $(or $(ROUNDS),3) '$(ONLY)') || exit 1; done
 
 .PHONY: bench-transactions
 bench-transactions:  ## compare transactions with SQLite and LMDB

@@ -1,0 +1,55 @@
+-- Whole applications beside the same programs on LMDB or SQLite. Each figure is the median of
+-- rounds in which the two sides alternate. PATTERN selects rows by name.
+--     lua bench/applications/init.lua DIRECTORY ROUNDS [PATTERN]
+local programs = require "applications.programs"
+local upkeep = require "applications.upkeep"
+
+local directory, rounds, only = arg[1], assert(tonumber(arg[2])), arg[3] or ""
+local has_jit = rawget(_G, "jit") ~= nil
+
+--- Prepares an empty directory. Returns a function that runs one round and returns the seconds of
+--- both sides, and optionally one that checks the results and cleans up.
+---@alias bench.application fun(directory: string): (fun(): number, number), function?
+
+---@type { [1]: string, [2]: string, [3]: bench.application, [4]: number, jit: number? }[]
+local ROWS = { -- name, baseline, application, limit, and LuaJIT's limit if it differs
+  { "session", "LMDB with lua-cjson", require "applications.sessions", 1.3 },
+  { "totals", "SQLite", programs.totals, 2.5, jit = 1.8 },
+  { "latest", "SQLite", programs.latest, 1.6, jit = 1.5 },
+  { "window_count", "SQLite", programs.window_count, 3.2, jit = 1.5 },
+  { "window_table", "SQLite", programs.window_table, 3.5, jit = 2 },
+  { "csv", "sqlite3's .import", programs.csv, 3 },
+  { "ordered_build", "a build without order", upkeep.ordered_build, 2 },
+  { "expiry", "elapsed time", upkeep.expiry, 0.01 },
+}
+
+local function median(list)
+  table.sort(list)
+  return list[math.ceil(#list / 2)]
+end
+
+---@param application bench.application
+---@return number our_ms, number their_ms, number ratio
+local function measure(application)
+  os.execute(("rm -rf %s; mkdir -p %s"):format(directory, directory))
+  local run_round, finish = application(directory)
+  local ours, theirs, ratios = {}, {}, {}
+  for round = 1, rounds do
+    ours[round], theirs[round] = run_round()
+    ratios[round] = ours[round] / theirs[round]
+  end
+  if finish then finish() end
+  os.execute("rm -rf " .. directory)
+  return median(ours) * 1000, median(theirs) * 1000, median(ratios)
+end
+
+io.stdout:setvbuf "line"
+print(("%-48s%10s%10s%8s%9s"):format(arg[-1] .. ", CPU time", "ms", "against", "ratio", "at most"))
+for _, row in ipairs(ROWS) do
+  if row[1]:find(only) then
+    local ours, theirs, ratio = measure(row[3])
+    local limit = has_jit and row.jit or row[4]
+    print(("%-48s%10.0f%10.0f%8.3f%9.2f%s"):format(row[1] .. ", against " .. row[2], ours, theirs,
+      ratio, limit, ratio > limit and "  SHORT" or ""))
+  end
+end
