@@ -251,7 +251,7 @@ $(O)/spec/kafka_reclaimer_thread_test: TEST_WRAP := -Wl,--wrap=rd_kafka_message_
 $(O)/spec/first_use_test $(O)/spec/power_loss_test $(O)/spec/backup_test $(O)/spec/snapshot_test: $(B)/spec/sim/disk.o $(B)/spec/sim/disk_crash.o
 
 $(O)/spec/flush_wait_thread_test: TEST_WRAP := -Wl,--wrap=pthread_cond_timedwait
-$(O)/spec/sweep_test: TEST_WRAP := -Wl,--wrap=sdm_table_allocate
+$(O)/spec/sweep_test: TEST_WRAP := -Wl,--wrap=sdm_table_allocate -Wl,--wrap=sdm_table_entry_at
 $(O)/spec/flush_waiters_thread_test: TEST_WRAP := -Wl,--wrap=sdm_futex_wait_bits
 
 # ---- crashes on a simulated disk ----
@@ -645,10 +645,13 @@ bench-kv:  ## compare store:kv with LMDB on both Luas (KEYS=10000)
 	  LUA_PATH="bench/?.lua;$$LUA_PATH" LUA_CPATH="build/bench/5.4/?.so;$$LUA_CPATH" \
 	  "$$lua" bench/tables/kv.lua build/bench/data/kv $$keys) || exit 1; done; done; rm -rf build/bench/data/kv
 
-.PHONY: bench-applications
+.PHONY: bench-applications application-peers
+application-peers: build/bench/5.4/lmdb_module.so build/bench/5.4/sqlite_module.so build/bench/luajit/sqlite_module.so
+	@:
+
 bench-applications:  ## compare whole programs with SQLite and LMDB (ONLY=totals ROUNDS=3)
 	@sh tools/check-numbers.sh ROUNDS '$(ROUNDS)'
-	@+$(call BUILD_BENCH,bench,5.4/lmdb_module.so $(patsubst %,build/bench/%/sqlite_module.so,5.4 luajit) built)
+	@+sh tools/install-deps.sh bench && $(MAKE) $(PARALLEL) built application-peers
 	@for lua in '$(LUA54)' '$(LUAJIT)'; do (eval "$$(sh tools/env.sh "$$lua")"; \
 	  LUA_PATH="bench/?.lua;$$LUA_PATH" LUA_CPATH="build/bench/$$(sh tools/lua-kind.sh "$$lua")/?.so;$$LUA_CPATH" \
 	  "$$lua" bench/applications/init.lua build/bench/data/applications $(or $(ROUNDS),3) '$(ONLY)') || exit 1; done
