@@ -12,14 +12,14 @@ local store = assert(sediment.open(folder, { background = false }))
 local readings = assert(store:topic("readings", { retention_ms = "1d", segment_ms = "1h" }))
 local latest = assert(store:topic("latest", { cleanup_policy = "compact", delete_retention_ms = "1h" }))
 
--- Calls `handle` with each reading that the job `name` has not seen. After a crash, it can get the
--- last ones again.
-local function run_job(name, handle)
+-- Calls `handle` with each reading that the job `name` has not seen. After a crash, a job without
+-- tables can get the last ones again.
+local function run_job(name, tables, handle)
   local job = assert(store:job {
-    group = name, topics = { "readings" },
-    on_record = function(record)
+    group = name, topics = { "readings" }, tables = tables,
+    on_record = function(record, db)
       if not record.key or not tonumber(record.value or "") then return end
-      handle(record.key, record.value, record.timestamp)
+      handle(record.key, record.value, record.timestamp, db)
     end,
   })
   assert(job:wait())
@@ -38,18 +38,18 @@ end
 print(("readings: offsets %.0f to %.0f in %d segments"):format(readings:earliest(), readings:latest(), #readings:segments()))
 
 -- One job keeps `latest` current, another counts alarms.
-local newest = assert(store:kv "latest")
-run_job("latest", function(sensor, celsius, timestamp)
-  local _, _, known = newest:entry(sensor)            -- a late reading must not replace a newer one
-  if timestamp >= (known or 0) then assert(newest:put(sensor, celsius, { timestamp = timestamp })) end
+run_job("latest", { latest = { coalesce = false } }, function(sensor, celsius, timestamp, db)
+  local _, _, known = db.latest:entry(sensor)         -- a late reading must not replace a newer one
+  if timestamp >= (known or 0) then assert(db.latest:put(sensor, celsius, { timestamp = timestamp })) end
 end)
 local alarms = 0
-run_job("alarm", function(_, celsius)
+run_job("alarm", nil, function(_, celsius)
   if tonumber(celsius) > 54 then alarms = alarms + 1 end
 end)
 print(("alarm: %d readings above 54 degrees"):format(alarms))
 
 -- The state. A sensor that is taken down gets a record without a value: a tombstone.
+local newest = assert(store:kv "latest")
 local watcher, shown = newest:watch(), {}
 local function show(sensor, celsius)
   print(("latest: %s %s"):format(sensor, celsius or "removed, was " .. shown[sensor]))

@@ -5,32 +5,28 @@ local store = assert(require("resty.sediment").open(ngx.config.prefix() .. "stor
 local hits = assert(store:topic("hits", { retention_ms = "1d", retention_groups = { "traffic" } }))
 local totals = assert(store:kv("totals", { format = "json" }))
 
-local window
-
--- Writes through the job's store commit together with its position in the log.
-local function init(_, job_store)
-  local sums = assert(job_store:kv("totals", { format = "json" }))
-  local function add(url, count, is_late)
-    local sum = sums:get(url) or { requests = 0, peak = 0, late = 0 }
-    assert(sums:put(url, {
-      requests = sum.requests + count,
-      peak = is_late and sum.peak or math.max(sum.peak, count), -- of one window
-      late = sum.late + (is_late and count or 0),
-    }, { ttl = "30d" })) -- Clients choose the URLs, so unused ones must expire.
-  end
-  window = assert(job_store:window("traffic-windows", {
-    size_ms = "5s", grace_ms = "2s", idle_ms = "1s",
-    on_close = function(url, count) add(url, count, false) end,
-    on_late = function(_, url) add(url, 1, true) end,
-  }))
+-- The job's writes commit together with its position in the log.
+local function add(db, url, count, is_late)
+  local sum = db.totals:get(url) or { requests = 0, peak = 0, late = 0 }
+  assert(db.totals:put(url, {
+    requests = sum.requests + count,
+    peak = is_late and sum.peak or math.max(sum.peak, count), -- of one window
+    late = sum.late + (is_late and count or 0),
+  }, { ttl = "30d" })) -- Clients choose the URLs, so unused ones must expire.
 end
 
 local function increment(count) return (count or 0) + 1 end
 
 traffic.job = assert(store:job {
-  group = "traffic", topics = { "hits" }, exactly_once = true, checkpoint = false,
-  init = init,
-  on_record = function(hit) window:add(hit.key or "-", hit, increment) end,
+  group = "traffic", topics = { "hits" }, tables = { totals = { format = "json" } },
+  windows = {
+    ["traffic-windows"] = {
+      size_ms = "5s", grace_ms = "2s", idle_ms = "1s",
+      on_close = function(url, count, _, _, db) add(db, url, count, false) end,
+      on_late = function(_, url, _, db) add(db, url, 1, true) end,
+    },
+  },
+  on_record = function(hit, db) db["traffic-windows"]:add(hit.key or "-", hit, increment) end,
 })
 
 --- A request is dated by its start, so a slow one can be late for its window.

@@ -306,7 +306,7 @@ describe("docs/jobs.md, docs/job-reference.md and docs/cli.md", function()
 
   local function perform(directory, line)
     local words = {}
-    for word in line:gmatch "%S+" do words[#words + 1] = word end
+    for word in line:gmatch "%S+" do words[#words + 1] = word:match "^'(.*)'$" or word end
     if words[1] == "sediment" then
       local said, complaint = scripts.sediment(directory, (table.unpack or unpack)(words, 2))
       return said .. complaint
@@ -343,7 +343,7 @@ describe("docs/jobs.md, docs/job-reference.md and docs/cli.md", function()
       end
     end
     scripts.remove(directory)
-    assert.equal(20, count)
+    assert.equal(25, count)
   end)
 
   it("names every field of a script, and every command", function()
@@ -354,7 +354,7 @@ describe("docs/jobs.md, docs/job-reference.md and docs/cli.md", function()
       assert(jobs:find("| `" .. name .. "[ `]"), name .. " is not in docs/job-reference.md")
       n = n + 1
     end
-    assert.equal(23, n)
+    assert.equal(25, n)
     local commands = disk.read(root .. "lua/sediment/command/init.lua"):match "COMMANDS = (%b{})"
     for name in commands:gmatch '"(%l+)"' do assert(text:find("`sediment " .. name, 1, true), name .. " is not in docs/cli.md") end
   end)
