@@ -2,6 +2,7 @@
 local Random = require "lifecycle.random"
 local core = require "sediment.core"
 local sediment = require "sediment"
+local short_paths = require "sediment.table.shared.short_paths"
 local support = require "support"
 
 local NIL, NAN = {}, 0 / 0
@@ -56,6 +57,27 @@ for _, clock in ipairs { false, function() return 1800000000000 end } do
         local key, value, options = pick(random, KEYS), pick(random, VALUES), pick(random, OPTIONS)
         if random:int(1, 40) == 1 then same(function(s) return s.topic:append("7", nil) end) end
         same(function(s) return (shown(s.kv[method](s.kv, key, value, options))) end)
+        same(function(s) return s.kv:ttl(key) == math.huge end)
+      end
+      same(function(s) return support.words(s.topic:records()) end)
+      assert.is_true(short.topic:latest() > 200)
+    end)
+
+    it("does the same with JSON values", function()
+      assert(short.store:close() and general.store:close())
+      short = open { format = "json" }
+      local disabled = stub(short_paths, "enable")
+      general = open { format = "json" }
+      disabled:revert()
+      local random = Random.new(78)
+      for _ = 1, 3000 do
+        local key, value, options = pick(random, KEYS), pick(random, VALUES), pick(random, OPTIONS)
+        if random:int(1, 20) == 1 then same(function(s) return s.topic:append("7", "{x") end) end
+        same(function(s)
+          local found = s.kv:get(key)
+          return type(found) == "table" and "a table" or found
+        end)
+        same(function(s) return (shown(s.kv:put(key, value, options))) end)
         same(function(s) return s.kv:ttl(key) == math.huge end)
       end
       same(function(s) return support.words(s.topic:records()) end)

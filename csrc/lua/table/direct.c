@@ -170,10 +170,11 @@ static int table_incr(lua_State *L) {
   return 6;
 }
 
-/* core.table_get(map, is_kv, key) -> value | nil */
+/* core.table_get(map, is_kv, key, with_origin) -> value [, partition, offset] | nil */
 static int table_get(lua_State *L) {
   char text[SDML_NUMBER_ROOM];
   size_t size = 0;
+  bool with_origin = lua_toboolean(L, ARG_KEY + 1);
   const char *key = usual_bytes(L, ARG_KEY, text, &size);
   sdml_map *m = sdml_object_at(L, ARG_MAP, SDML_MAP);
   sdm_table_file *f = sdml_map_readable(m, lua_toboolean(L, ARG_IS_KV));
@@ -185,7 +186,10 @@ static int table_get(lua_State *L) {
   sdm_table_file *outer = sdml_map_pin(m, f);
   lua_pushlstring(L, (const char *)e.value, (size_t)e.value_size);
   sdml_map_unpin(m, outer);
-  return 1;
+  if (!with_origin) return 1;
+  sdml_pushint(L, e.partition);
+  sdml_pushint(L, e.offset);
+  return 3;
 }
 
 void sdml_open_direct(lua_State *L) {

@@ -1,5 +1,6 @@
--- The usual get, put and incr of a local shared table without a format are one C call each. That
--- declines anything unusual, and a tail call then leaves every check to the general method.
+-- The usual get, put and incr of a local shared table with text or JSON values are one C call each.
+-- That declines anything unusual, and a tail call then leaves every check to the general method.
+local access = require "sediment.table.rules.access"
 local append_queue = require "sediment.scheduler.append_queue"
 local calls = require "sediment.table.shared.direct_calls"
 local compiled = require "sediment.topic.compiled"
@@ -16,12 +17,18 @@ local DONE = steps.DONE
 -- The tables that have short paths, and whether each is a kv. Looking up the receiver also checks
 -- its class, without a call of getmetatable. The C calls decline a source that is not the file.
 local enabled = setmetatable({}, { __mode = "k" })
+-- The same for the tables with JSON values and no cache, which have those of get and put.
+local with_json = setmetatable({}, { __mode = "k" })
 
 --- Call it for each table that is opened.
 ---@param tbl sediment.table.shared_fields
 function short_paths.enable(tbl)
-  local has_codec = tbl.decode or tbl.encode or tbl.format
-  if tbl.direct and tbl.writable and not has_codec then enabled[tbl] = tbl.kv ~= false end
+  if not (tbl.direct and tbl.writable) or tbl.format or tbl.evict then return end
+  if tbl.encode then
+    with_json[tbl] = tbl.kv ~= false
+  elseif not tbl.decode then
+    enabled[tbl] = tbl.kv ~= false
+  end
 end
 
 local function get_before(general)
@@ -35,18 +42,42 @@ local function get_before(general)
   end
 end
 
+-- It is apart from the function above, which then costs a table without JSON nothing.
+local function get_json_before(general)
+  local get = core.table_get
+  return function(self, key)
+    local is_kv = with_json[self]
+    if is_kv == nil or self.updates_on_read then return general(self, key) end
+    local text, p, offset = get(self.source, is_kv, key, true)
+    if text == false then return general(self, key) end
+    if text == nil then return nil end
+    return (self.decode(text, to_key(key, "get"), p, offset))
+  end
+end
+
+-- Returns whether it is a kv, and the text. The general path raises any error, and gets the writes
+-- that the C call would decline, so that those are encoded only once.
+local function encode_json(self, value, options)
+  local is_kv = with_json[self]
+  if is_kv == nil or value == nil or self.partitions > 1 then return nil end
+  if options ~= nil and not access.has_only_ttl(options) then return nil end
+  local ok, text = pcall(self.encode, value)
+  if ok then return is_kv, text end
+end
+
 local function put_before(general)
   local put = calls.put
   return function(self, key, value, options)
-    local is_kv = enabled[self]
+    local is_kv, text = enabled[self], value
+    if is_kv == nil then is_kv, text = encode_json(self, value, options) end
     if is_kv == nil or append_queue[1] then return general(self, key, value, options) end
-    local offset, p, partitions, status, life_ms = put(self.source, is_kv, key, value, options)
+    local offset, p, partitions, status, life_ms = put(self.source, is_kv, key, text, options)
     if status == DONE and partitions == 1 and life_ms <= self.longest_life_ms then
       if not self.feed and offset >= self.returned.old_end then return offset, p end
     end
     if offset == false then return general(self, key, value, options) end
     if offset then retention.note_life(self, life_ms) end
-    return write.finish_put(self, to_key(key, "put"), value, options, offset, p, partitions, status)
+    return write.finish_put(self, to_key(key, "put"), text, options, offset, p, partitions, status)
   end
 end
 
@@ -70,7 +101,7 @@ end
 ---@param Table table the class of shared tables, with its general methods
 function short_paths.add_to(Table)
   -- LuaJIT compiles the general `get` into less than an ordinary C call costs.
-  if not compiled.ffi then Table.get = get_before(Table.get) end
+  if not compiled.ffi then Table.get = get_before(get_json_before(Table.get)) end
   Table.put, Table.incr = put_before(Table.put), incr_before(Table.incr)
 end
 
