@@ -27,7 +27,10 @@ local function describe_programs(release)
   after_each(function() support.cleanup() end)
 
   it("runs against the Lua API", function()
-    assert.equal(expected "api.lua", output_of '"$SEDIMENT_LUA" "$release/api.lua"')
+    local output = output_of '"$SEDIMENT_LUA" "$release/api.lua"'
+    -- One program prints all results of `expire`, and release 0.6.0 has added the offset to those.
+    output = output:gsub("(\nexpire\tconflict\ttrue)\t%d+\n", "%1\n")
+    assert.equal(expected "api.lua", output)
   end)
 
   it("runs against the command", function()

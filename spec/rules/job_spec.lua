@@ -31,6 +31,15 @@ describe("a job's table", function()
     assert(store:maintain())
   end
 
+  it("returns an offset from expire as from put, which a condition accepts", function()
+    local lock = assert(other:add("k", 1))
+    local done, offset = state:expire("k", "1h", { if_offset = lock })
+    assert.same({ true, -1 }, { done, offset })
+    assert(state:delete("k", { if_offset = offset }))
+    assert.is_true(commit())
+    assert.is_nil(other:get "k")
+  end)
+
   it("has no conflict with a deadline or its tombstone, before or during the commit", function()
     for _, is_during in ipairs { false, true } do
       assert(other:put("k", 1, { ttl = 100 }) and other:put("gone", 1, { ttl = 1 }))

@@ -65,6 +65,15 @@ for kind, options in pairs {
       assert.equal(9007199254740991, state:incr "a")
     end)
 
+    it("expire returns the offset with which a lock is renewed and released", function()
+      local first = assert(state:add("a", 1, { ttl = 10 }))
+      assert(topic:append("b", "1"))
+      assert.same({ true, 2 }, { state:expire("a", 20, { if_offset = first }) })
+      assert.same({ true, 3 }, { state:expire("a", false, { if_offset = 2 }) })
+      assert.equal("conflict", code_of(state:delete("a", { if_offset = first })))
+      assert(state:delete("a", { if_offset = 3 }))
+    end)
+
     it("expire changes only the deadline", function()
       assert(topic:append("a", "[1.0, 2]", { ttl = 10, headers = { h = "v" } }))
       assert.is_true(state:expire("a", "1s"))

@@ -144,12 +144,12 @@ end
 ---@param tbl table
 ---@param key string
 ---@param change sediment.table.change from `expiry`
----@return true?, string?, string?
+---@return true? ok, any offset_or_message, string? code
 function incr_expire.expire(modify, writer, tbl, key, change)
   local offset, message, code = apply(modify, writer, tbl, key, change)
   if offset == false then return missing(key) end
   if not offset then return nil, message, code end
-  return true
+  return true, offset
 end
 
 return incr_expire
