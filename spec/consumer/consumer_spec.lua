@@ -246,6 +246,21 @@ describe("a consumer", function()
       assert.equal(4, #consumer { auto_offset_reset = "earliest" }:poll())
     end)
 
+    it("without a group, at the end of when it was opened, and in later partitions", function()
+      fill(1, 4)
+      local late = assert(store:consumer { topics = { "t" }, auto_offset_reset = "latest" })
+      fill(5, 6)
+      assert(topic:alter { partitions = 3 } and topic:append("k", "v", { partition = 2 }))
+      assert.equal("0:2 1:2 2:0", places(late:poll()))
+      assert(topic:alter { partitions = 4 } and topic:append("k", "v", { partition = 3 }))
+      assert.equal("3:0", places(late:poll()))
+
+      assert(store:delete_topic "t")
+      assert(store:topic("t", {}):append("k", "v"))
+      assert.equal("unknown_topic", (select(3, late:poll())))
+      assert.equal("0:0", places(late:poll()))
+    end)
+
     it("by the same rule when retention has overtaken it", function()
       for reset, expected in pairs { earliest = "0:6", latest = "" } do
         local name = "r" .. reset

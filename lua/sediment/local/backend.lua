@@ -400,6 +400,14 @@ local function begin(self)
   errors.unless("fenced", self.commit, self)
 end
 
+-- Without a group, "latest" is the log end at this moment, so that no later record is missed.
+local function begin_alone(self)
+  everything(self)
+  if self.reset ~= "latest" then return end
+  for _, share in ipairs(self.shares) do Share.locate(self, share) end
+  self.has_begun = true
+end
+
 -- A queue's commits only follow its cursors, so a consumer would skip its unfinished tasks and let retention delete its backlog.
 local function on_joined(self, members)
   if queue_commit.topics(self.commits:all())[1] or group.has_subscriber(members, false) then fail("exists", IS_QUEUE, self.group) end
@@ -424,7 +432,7 @@ local function open(store, options)
   }, Backend)
   for _, name in ipairs(given.topics) do Share.topic_of(self, name) end
   if not self.group then
-    everything(self)
+    begin_alone(self)
     return consumer.new(formatted.attach(self, given))
   end
   groups.expire_now_and_then(store)

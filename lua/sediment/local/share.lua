@@ -73,13 +73,15 @@ end
 
 -- By auto_offset_reset, when there is no position or the log does not have it. Where a group has committed in other partitions of the
 -- topic, one without a commit was added later: then all that is in it has come since the group began.
+-- The same holds for a consumer without a group once it `has_begun`.
 local function reset(self, share, position, start, log_end, floor)
   if self.reset == "none" then fail("offset_out_of_range", consumer_options.outside(share, position, start, log_end)) end
   if position and position < start then
     skipped_records.log(self, share.topic, share.partition, position, start)
   end
   if self.reset ~= "latest" then return Share.stand(share, start, floor) end
-  local is_new = not position and self.commits and self.commits:has(share.topic, share.topic_id)
+  if position then return Share.stand(share, log_end, floor) end
+  local is_new = self.has_begun or self.commits and self.commits:has(share.topic, share.topic_id)
   return Share.stand(share, is_new and start or log_end, floor)
 end
 
