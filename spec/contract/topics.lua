@@ -1,5 +1,6 @@
 -- Topics: made, opened, listed, grown, deleted.
 local contract = require "contract.store"
+local logged = require "logged"
 local support = require "support"
 
 local fails, raised = contract.fails, support.raised
@@ -12,6 +13,26 @@ it("are made by a config, even an empty one", function()
   assert(store:topic(name))
   assert(store:topic(name, {}))
   assert.equal(1, topic:partitions())
+end)
+
+it("log a config that shortens their retention, and no other", function()
+  local store, name = contract.open(), contract.fresh()
+  local function define(config)
+    return table.concat(logged(function() assert(store:topic(name, config)) end), "\n")
+  end
+  assert.equal("", define { retention_ms = "1d" })
+  assert.equal("", define { retention_ms = "1d" })
+  assert.equal("", define { retention_ms = "forever" })
+  assert.equal("", define {})
+  local warning = define { ["retention.ms"] = "2d" }
+  assert.matches(name, warning, 1, true)
+  assert.matches("retention.ms from unlimited to 172800000", warning, 1, true)
+  assert.matches("retention.bytes from unlimited to 2048", define { retention_bytes = 2048 })
+  assert.matches("retention.bytes from 2048 to 0", define { retention_bytes = 0 })
+  assert.equal("", define { retention_bytes = -1 })
+  assert.equal("", define { cleanup_policy = "compact", retention_ms = "1h" })
+  assert.matches("retention.ms from unlimited to 3600000", define { cleanup_policy = "delete" })
+  assert.same({}, logged(function() assert(store:topic(name):alter { retention_ms = "1m" }) end))
 end)
 
 it("are listed by name, in order", function()

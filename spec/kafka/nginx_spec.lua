@@ -50,6 +50,15 @@ describe("resty.sediment over a cluster", function()
     assert.equal("", nginx:errors())
   end)
 
+  it("logs a config that shortens a topic's retention", function()
+    assert(topic:alter { cleanup_policy = "delete", retention_ms = "2d" })
+    start { workers = 1 }
+    for _ = 1, 2 do
+      assert.equal("1", run [[ return store:topic(topic.name, { retention_ms = "1d" }) and 1 ]])
+    end
+    assert.equal(1, select(2, nginx:log():gsub("%] [^\n]*lowered retention.ms", "")))
+  end)
+
   it("follows in an old worker, which still exits", function()
     start { workers = 1, init_worker = "state = assert(store:table(topic.name, { follow = true }))" }
     local request = begin("/run", "--data-binary " .. require("scripts").quote [[

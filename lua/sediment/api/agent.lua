@@ -104,12 +104,15 @@ of_topic.size_limit = core.size_limit
 
 function of_store.open() return true end
 
---- How many partitions it has.
+--- How many partitions it has. The fourth result is a warning for the program's log.
 function of_store.open_topic(opened, name, config)
+  local warning
+  core.life(opened).on_shortened = function(line) warning = line end
   local topic, message, code = opened:topic(name, config)
   if not topic then return nil, message, code end
   topics[name] = topic
-  return topic:partitions()
+  local count, why, its_code = topic:partitions()
+  return count, why, its_code, warning
 end
 
 --- As of_topic.topic, with the partitioner of the program's handle.

@@ -5,7 +5,9 @@ local check = require "sediment.base.check"
 local configs = require "sediment.kafka.configs"
 local errors = require "sediment.base.errors"
 local Feed = require "sediment.kafka.consumer.feed"
+local Scheduler = require "sediment.scheduler"
 local objects = require "sediment.kafka.objects"
+local shortened = require "sediment.topic.shortened_retention"
 
 local fail, must = errors.fail, errors.must
 
@@ -44,11 +46,15 @@ function topics.describe(topic)
   return describe(topic)
 end
 
+local function values_of(described)
+  local values = {}
+  for name, config in pairs(described) do values[name] = config.value end
+  return values
+end
+
 function topics.config(topic)
   objects.topic(topic, "config")
-  local values = {}
-  for name, config in pairs(describe(topic)) do values[name] = config.value end
-  return values
+  return values_of(describe(topic))
 end
 
 -- The topic's own configs as they are to be, as texts; whether that differs from what is.
@@ -91,8 +97,8 @@ end
 
 -- Kafka is given all configs of a topic at once, so what is there is read first: a change by somebody else in between is lost. `dry`: the
 -- cluster says whether it would do it.
-local function change(topic, set, reset, partitions, dry)
-  local described = describe(topic)
+local function change(topic, set, reset, partitions, dry, described)
+  described = described or describe(topic)
   local count = partitions and must(topic:partitions())
   if partitions and partitions < count then refuse_growth(topic, count, partitions) end
   local texts, differs = merge(described, set, reset)
@@ -169,6 +175,19 @@ local function create(store, name, set, partitions, replication)
   return topic, made
 end
 
+local function redefine(topic, set, partitions)
+  local described = describe(topic)
+  local before = values_of(described)
+  change(topic, set, {}, partitions, nil, described)
+  local after = setmetatable(set, { __index = before })
+  local warning = shortened.warning(core.name(topic), before, after)
+  if not warning then return end
+  local life = core.life(core.store_of(topic))
+  -- A worker thread cannot reach its host's log.
+  if life.on_shortened then return life.on_shortened(warning) end
+  Scheduler.of(life):log(warning)
+end
+
 --- store:topic(name [, config]); described in sediment/types.lua.
 function topics.open(store, name, config)
   objects.store(store, "topic")
@@ -185,7 +204,7 @@ function topics.open(store, name, config)
   set.partitioner = nil
   if made then return topic end
   if replication then topics.replicas(topic, replication) end
-  if partitions or next(set) then change(topic, set, {}, partitions) end
+  if partitions or next(set) then redefine(topic, set, partitions) end
   return topic
 end
 

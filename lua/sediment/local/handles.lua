@@ -9,6 +9,7 @@ local core = require "sediment.core"
 local deferred = require "sediment.topic.deferred"
 local errors = require "sediment.base.errors"
 local queue_holds = require "sediment.local.queue_holds"
+local shortened = require "sediment.topic.shortened_retention"
 local tasks = require "sediment.scheduler.tasks"
 
 local handles = { store = {}, topic = {} }
@@ -37,12 +38,15 @@ local function define_topic(self, store, config, yields)
   local scheduler = self.store.scheduler
   config = queue_holds.config(store, self.name, config)
   local is_open = not yields or tasks.await_topics(scheduler, core.life(store))
+  local before = config and shortened.before(store, self.name, config)
   if is_open and yields and config and not self.plain then
     is_open = tasks.change_topics(scheduler, core.begin_topic, store, self.name, config)
   end
   if not is_open then return closed() end
-  if self.plain then return self.plain end
-  return open_topic(store, self.name, config)
+  local topic, message, code = self.plain, nil, nil
+  if not topic then topic, message, code = open_topic(store, self.name, config) end
+  if before then shortened.check(store, self.name, before, scheduler) end
+  return topic, message, code
 end
 
 local function plain_topic(self, call, yields)

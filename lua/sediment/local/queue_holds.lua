@@ -2,12 +2,14 @@
 -- or a file that defines the topic's groups does not replace that entry.
 local lazy = require "sediment.base.lazy"
 
+local Scheduler = lazy.require "sediment.scheduler"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
 local offsets = lazy.require "sediment.local.offsets"
 local queue_commit = require "sediment.metadata.queue_commit"
 local retention_groups = require "sediment.topic.retention_groups"
+local shortened = lazy.require "sediment.topic.shortened_retention"
 
 local queue_holds = {}
 
@@ -43,10 +45,17 @@ function queue_holds.config(store, topic, given)
   return names and check.copy_with(given, key, names) or given
 end
 
+local function checked(store, name, before, ...)
+  if before then shortened.check(store, name, before, Scheduler.of(core.life(store))) end
+  return ...
+end
+
 --- store:topic
 function queue_holds.open_topic(store, name, given)
   local config = queue_holds.config(store, name, given)
-  return check.relay_to(2, "topic", pcall(core.store.topic, store, name, config))
+  local before = config and shortened.before(store, name, config)
+  return check.relay_to(2, "topic",
+    checked(store, name, before, pcall(core.store.topic, store, name, config)))
 end
 
 return queue_holds

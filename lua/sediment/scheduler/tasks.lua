@@ -1,6 +1,7 @@
 -- Waits for the tasks of csrc/store/task. They are rare, so their waiters poll.
 local closed = require "sediment.base.closed"
 local core = require "sediment.core"
+local shortened = require "sediment.topic.shortened_retention"
 
 local tasks = {}
 
@@ -65,9 +66,12 @@ end
 ---@return any, string?, string?
 function tasks.define_topic(store, name, config)
   local scheduler = core.life(store).scheduler
-  if scheduler and not tasks.change_topics(scheduler, core.begin_topic, store, name, config) then
+  if not scheduler then return store:topic(name, config) end
+  local before = shortened.before(store, name, config)
+  if not tasks.change_topics(scheduler, core.begin_topic, store, name, config) then
     return closed()
   end
+  if before then shortened.check(store, name, before, scheduler) end
   return store:topic(name, config)
 end
 

@@ -33,9 +33,21 @@ local function leave(store, topic, what)
   topic.is_told = true
 end
 
+--- Opens a topic in the worker thread, and returns its partition count.
+---@param errand table
+---@param store table
+---@param name string
+---@param config? table
+---@return integer?, string?, string?
+function remembered.define(errand, store, name, config)
+  local partitions, message, code, warning = errand:ask("open_topic", name, config)
+  if warning then store.scheduler:log(warning) end
+  return partitions, message, code
+end
+
 -- true; nil, message, code: it cannot be now, or what the cluster has against it. A mistake is raised when the topic is used.
 local function open_one(errand, store, topic)
-  local function define(config) return errand:ask("open_topic", topic.name, config) end
+  local function define(config) return remembered.define(errand, store, topic.name, config) end
   local ok, partitions, message, code = pcall(define, topic.given)
   if code == "unknown_topic" and topic.if_missing then
     ok, partitions, message, code = pcall(topic.if_missing, define)

@@ -32,7 +32,7 @@ end
 
 --- store:topic(name [, config])
 local function open(errand, store, name, config)
-  local partitions, message, code = errand:ask("open_topic", name, config)
+  local partitions, message, code = remembered.define(errand, store, name, config)
   if not partitions then return nil, message, code end
   return new(store, name, config)
 end
