@@ -89,6 +89,15 @@ function Connector:snapshot(ids)
   end
 end
 
+--- Reads a row while the next change's transaction is open, so that change has the lower LSN.
+function Connector:read_incrementally(id, name, bio)
+  local value = self:value("r", Connector.row(id, name, bio), "incremental")
+  local commit = self.lsn + 8
+  local sequence = ('"sequence":"[\\"%d\\",\\"%d\\"]"'):format(commit, commit + 4)
+  value = value:gsub('"sequence":"%b[]"', sequence):gsub('"lsn":%d+', '"lsn":null')
+  return self:send(self:key(id), value)
+end
+
 function Connector:delete(id)
   self:advance(self.is_one_transaction)
   delete(self, id)

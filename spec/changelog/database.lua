@@ -27,6 +27,7 @@ function Database:change()
     connector:put(row and "u" or "c", id, name, bio)
     rows[id] = { name = name, bio = bio }
   elseif kind <= 26 then
+    if kind <= 16 and self.rereads then connector:read_incrementally(id, row.name, row.bio) end
     connector:put("u", id, name, self.is_full and row.bio or Connector.PLACEHOLDER)
     row.name = name
   elseif kind <= 32 and not rows[other] then

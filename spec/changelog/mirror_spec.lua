@@ -59,6 +59,33 @@ describe("a row mirror", function()
     assert.equal("Ana", assert(target.store:kv("users", { format = "json" })):get("1").name)
   end)
 
+  for name, case in pairs {
+    ["an update"] = { function() connector:put("u", 1, "Bo", PLACEHOLDER) end, 1 },
+    ["a new key"] = { function() connector:change_key(1, 2, "Bo", PLACEHOLDER) end, 2 },
+    ["a truncation"] = { function() connector:truncate() end },
+  } do
+    it("applies a change that overlaps an incremental snapshot: " .. name, function()
+      create {}
+      connector:read_incrementally(1, "Ana", '"long"')
+      mirror()
+      case[1]()
+      mirror()
+      local id = case[2]
+      assert.same(id and { [tostring(id)] = row(id, "Bo", '"long"') } or {}, rows())
+    end)
+  end
+
+  it("skips a repeated update from before an incremental snapshot", function()
+    create {}
+    connector:put("c", 1, "Ana", '"long"')
+    local repeated = connector:put("u", 1, "Bo", PLACEHOLDER)
+    connector:put("u", 1, "Cy", '"longer"')
+    connector:read_incrementally(1, "Cy", '"longer"')
+    connector:deliver(repeated)
+    mirror()
+    assert.same({ ["1"] = row(1, "Cy", '"longer"') }, rows())
+  end)
+
   it("keeps rows whose events the source has deleted", function()
     create {}
     connector:put("c", 1, "Ana", '"long"')

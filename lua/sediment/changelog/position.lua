@@ -53,13 +53,22 @@ local function order_sequences(a, b)
   end
 end
 
+-- A row of PostgreSQL's incremental snapshot has no time, and only its previous commit counts. Its
+-- LSN is the last one read, and a transaction that was still open has changes below that.
+local function parse_beside(text, other)
+  local p, offset, record_ms, ms, lsn, sequence = parse(text)
+  local commit = not ms and select(4, parse(other)) and sequence:match "^(%d+)%.%d+$"
+  if commit then return p, offset, record_ms, nil, nil, commit end
+  return p, offset, record_ms, ms, lsn, sequence
+end
+
 --- Returns -1 if the first is older, 1 if it is newer, and 0 if nothing tells.
 ---@param a string
 ---@param b string
 ---@return integer
 function position.compare(a, b)
-  local a_p, a_offset, a_record_ms, a_ms, a_lsn, a_sequence = parse(a)
-  local b_p, b_offset, b_record_ms, b_ms, b_lsn, b_sequence = parse(b)
+  local a_p, a_offset, a_record_ms, a_ms, a_lsn, a_sequence = parse_beside(a, b)
+  local b_p, b_offset, b_record_ms, b_ms, b_lsn, b_sequence = parse_beside(b, a)
   local by_sequence, by_time = order_sequences(a_sequence, b_sequence), order(a_ms, b_ms)
   local by_lsn, by_offset = order(a_lsn, b_lsn), a_p == b_p and order(a_offset, b_offset) or nil
   -- A new server's sequence begins again, clocks are wrong, and a restarted connector repeats
@@ -77,7 +86,7 @@ end
 ---@return boolean
 function position.is_repeated(a, b)
   if not b then return false end
-  local a_sequence, b_sequence = select(6, parse(a)), select(6, parse(b))
+  local a_sequence, b_sequence = select(6, parse_beside(a, b)), select(6, parse_beside(b, a))
   return order_sequences(a_sequence, b_sequence) == -1 and position.compare(a, b) < 0
 end
 
