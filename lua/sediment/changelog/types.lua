@@ -17,6 +17,7 @@ local OBJECT, ARRAY, QUOTE, BITS_MAX = 123, 91, 34, 1000000
 ---@field convert? sediment.changelog.converter nil if nothing is to be converted
 ---@field columns table<string, sediment.changelog.converter> of a struct
 ---@field logical string[] the names of those columns
+---@field zoned? table<string, true> the columns that are timestamps with a zone
 ---@field has_arrays? boolean one of those is an array
 ---@field unknown string[] descriptions of the types that are kept as they came
 
@@ -154,6 +155,10 @@ local function compile(schema, column, unknown)
       plan.columns[its_name] = compile(field, column or its_name, unknown).convert
       plan.logical[#plan.logical + 1] = plan.columns[its_name] and its_name or nil
       plan.has_arrays = plan.has_arrays or plan.columns[its_name] and field.items ~= nil
+      if field.name == TIME .. "ZonedTimestamp" then
+        plan.zoned = plan.zoned or {}
+        plan.zoned[its_name] = true
+      end
     end
   end
   local inner = schema.items or schema.values

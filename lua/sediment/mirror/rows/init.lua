@@ -16,6 +16,7 @@ local registry = require "sediment.registry"
 local restored_rows = require "sediment.mirror.rows.restored_rows"
 local table_info = require "sediment.mirror.rows.table_info"
 local text = require "sediment.changelog.text"
+local time_keys = require "sediment.changelog.time_keys"
 
 local must = errors.must
 
@@ -44,6 +45,7 @@ local REPARTITIONED = "topic '%s' of the target has gained partitions, so its ro
 ---@field ms number the time of the change
 ---@field key string
 ---@field parts? sediment.changelog.key
+---@field other_keys string[] the other spellings of `key`
 ---@field filled_from? sediment.mirror.version the row whose values replaced its placeholders
 
 ---@class sediment.mirror.rows
@@ -141,6 +143,7 @@ function Rows:decode(record)
   if change.action == "truncate" then return event end
   if not record.key then text.reject(KEYLESS) end
   event.key, event.parts = self.reader:key(with_schema(self.reader.keys, record.key))
+  event.other_keys = time_keys.others(event.key, event.parts, change)
   return event
 end
 
@@ -177,11 +180,35 @@ local function report_unknown_types(self, plan)
   for _, description in ipairs(plan.unknown) do self.session.warn(description, description) end
 end
 
--- Whether a truncation, or an event in another partition, is later. Offsets order those of one.
+-- Offsets order the events of one partition.
+local function is_later_elsewhere(latest, event)
+  if not latest or position.partition(latest) == event.record.partition then return false end
+  return position.compare(event.position, latest) < 0
+end
+
+-- The spellings of a key are in different partitions.
+local function has_later_spelling(self, event)
+  if self.session.source.count == 1 then return false end
+  for _, key in ipairs(event.other_keys) do
+    if is_later_elsewhere(self.writer:recent_position(key, event.ms), event) then return true end
+  end
+  return false
+end
+
+local function delete_other_spellings(self, event)
+  for _, key in ipairs(event.other_keys) do
+    local version = self.writer:get(key)
+    local is_ours = version and version.row ~= Writer.EMPTY_ROW
+    if is_ours then self.writer:put(key, nil, event.position, event.ms) end
+  end
+end
+
+-- Whether a truncation, or an event in another partition, is later.
 local function is_superseded(self, event)
   local progress = self.session.progress
   local truncated = event.change.action == "put" and progress.truncated
   if truncated and position.compare(event.position, truncated) < 0 then return true end
+  if has_later_spelling(self, event) then return true end
   if not progress.moves then return false end
 
   local latest = self.writer:recent_position(event.key, event.ms)
@@ -189,8 +216,7 @@ local function is_superseded(self, event)
     if event.change.row then restored_rows.check(self.session, event.ms) end
     return false
   end
-  if position.partition(latest) == event.record.partition then return false end
-  return position.compare(event.position, latest) < 0
+  return is_later_elsewhere(latest, event)
 end
 
 local function prepare_truncation(self, event)
@@ -269,6 +295,7 @@ local function apply(self, record)
   local layout = change.row and self.stale_rows:note(event)
   local is_expiry = expired.is_marked(record.value, record.headers)
   self.writer:put(event.key, change.row, event.position, event.ms, layout, is_expiry)
+  delete_other_spellings(self, event)
 end
 
 -- Returns "commit" if the records before a bad one must be committed before the mirror stops.

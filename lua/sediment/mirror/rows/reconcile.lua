@@ -33,6 +33,17 @@ local function is_later(event, known)
   return position.compare(event.position, known.position) >= 0
 end
 
+-- A row is only under the spelling of its latest event.
+local function note_spellings(found, event)
+  for _, key in ipairs(event.other_keys) do
+    local known = found.latest[key]
+    if known and known ~= UNDECIDED then
+      local older = is_later(event, known) and known or found.latest[event.key]
+      older.is_deleted = true
+    end
+  end
+end
+
 local function note_event(found, event, is_mirrored)
   local key, change = event.key, event.change
   if not is_mirrored or found.latest[key] == UNDECIDED then
@@ -41,6 +52,7 @@ local function note_event(found, event, is_mirrored)
     found.latest[key] = {
       p = event.record.partition, position = event.position, is_deleted = change.action == "delete",
     }
+    note_spellings(found, event)
   end
   -- Compaction may have removed a snapshot's last event, but changes follow only after that.
   if change.op == '"r"' then
