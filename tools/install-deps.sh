@@ -94,6 +94,8 @@ look_for_nginx() {
     have curl || missing wish curl 'sends requests in the nginx specs'
 }
 
+has_postgres() { have initdb || ls /usr/lib/postgresql/*/bin/initdb > /dev/null 2>&1; }
+
 look_for_full() {
     have lua5.3 || missing need lua5.3 'Lua 5.3'
     has_headers 5.3 || missing need liblua5.3-dev "Lua 5.3's headers"
@@ -103,6 +105,7 @@ look_for_full() {
     has_module luv || missing wish lua-luv 'an event loop'
     has_module cqueues || missing wish lua-cqueues 'an event loop'
     has_module socket || missing wish lua-socket 'sends the webhooks of docs/queues.md'
+    has_postgres || missing wish postgresql 'the database of a recipe'
     have javac || missing wish default-jdk-headless 'runs a Kafka broker (JDK 17 or later)'
     have mvn || missing wish maven "fetches Kafka's jars"
     have python3 || missing need python3 "checks the broker's ports"
@@ -160,7 +163,7 @@ look_for_kafka() {
 }
 
 look_for_databases() {
-    have initdb || ls /usr/lib/postgresql/*/bin/initdb > /dev/null 2>&1 || missing need postgresql 'a database'
+    has_postgres || missing need postgresql 'a database'
     { have mariadbd || have /usr/sbin/mariadbd; } && have mariadb-install-db && have mariadb || missing need mariadb-server 'a database'
     header librdkafka/rdkafka.h rdkafka || missing need librdkafka-dev 'reads from the broker'
     has_module cjson || missing need lua-cjson 'reads the change events of an example'

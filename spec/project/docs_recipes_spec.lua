@@ -36,7 +36,7 @@ describe("docs/recipes.md", function()
   local function records(store, name) return support.words(store:topic(name):records()) end
 
   it("has programs of at most 20 lines, and jobs of little more", function()
-    assert.equal(9, #blocks)
+    assert.equal(10, #blocks)
     for i, block in ipairs(blocks) do
       local most = (i <= 4 or block.code:find ":window") and 20 or 30
       if block.code:find "^%-%- top.lua" then most = 35 end
