@@ -251,15 +251,20 @@ int sdm_table_next(sdm_table_file *f, sdm_table_range *range, sdm_table_entry *o
 }
 
 /* Compares positions only, so that a scan of the heap reads no other entries. */
-int sdm_table_is_newest(sdm_table_file *f, const sdm_table_entry *e, uint64_t hash) {
+int sdm_table_slot_with(sdm_table_file *f, const sdm_table_entry *e, uint64_t hash, uint32_t *out) {
   uint64_t index = home_slot(f, hash);
   for (uint64_t n = 0; n < f->header.slot_count; n++, index = following_slot(f, index)) {
     uint64_t slot = atomic_load_explicit(&f->slots[index], memory_order_relaxed);
     if (slot_parity(index, slot) != 0) break;
     if (slot_position(slot) == SDM_TABLE_NONE) return 0;
+    *out = (uint32_t)index;
     if (slot_position(slot) == e->position) return 1;
   }
   return sdm_table_file_corrupt(f);
+}
+
+int sdm_table_is_newest(sdm_table_file *f, const sdm_table_entry *e, uint64_t hash) {
+  return sdm_table_slot_with(f, e, hash, &(uint32_t){0});
 }
 
 /* It reads no entry if only one slot of the run has the key's tag. */

@@ -119,8 +119,10 @@ static inline const sdm_table_entry *sdm_table_kept_at(const sdm_table_place *pl
 /* Decodes the entry at a position of the heap. */
 int sdm_table_entry_at(sdm_table_file *f, uint64_t position, sdm_table_entry *out);
 
-/* Returns 1 if the entry is the newest of its key, 0 if not, or SDM_CORRUPT. */
+/* Returns 1 if the entry is the newest of its key, 0 if not, or SDM_CORRUPT. With 1, the second
+** also gives its slot. */
 int sdm_table_is_newest(sdm_table_file *f, const sdm_table_entry *e, uint64_t hash);
+int sdm_table_slot_with(sdm_table_file *f, const sdm_table_entry *e, uint64_t hash, uint32_t *out);
 
 /* Finds the slot of a key that is known to have one. Returns 0 or SDM_CORRUPT. */
 int sdm_table_slot_of(sdm_table_file *f, const void *key, size_t size, uint32_t *out);

@@ -59,7 +59,7 @@ bool sdm_table_needs_rewrite(const sdm_table_header *h, const sdm_table_state *s
   bool presized = !s->ready && h->slot_count > slots_allowed(s);
   uint64_t slots = presized ? slots_for(s) : h->slot_count;
   uint64_t size = slots * 8 + s->heap_used, needed = slots_for(s) * 8 + s->live_bytes;
-  return s->next_seed != 0 || s->tree.order == SDM_TABLE_CONVERTING ||
+  return s->next_seed != 0 || (s->tree.order == SDM_TABLE_CONVERTING && s->ready) ||
          s->slots_used > h->slot_count / 10 * 7 || s->heap_used > h->heap_limit / 4 * 3 ||
          (size > needed / 20 * 29 + WASTE_MIN && size > needed + spare_bytes(s));
 }
@@ -136,10 +136,9 @@ static int add_leaf(sdm_table_file *to, const sdm_table_key *keys, int count) {
 
 /* Appends one step's leaves, and marks the file as ordered after the last. */
 static int copy_leaves(sdm_table_file *from, sdm_table_file *to) {
-  enum { LEAF_KEYS = 50 }; /* The next few inserts need no split. */
   sdm_table_cursor cursor = {0};
   sdm_table_seek seek = {.wanted = SDM_CURSOR_SLOTS};
-  sdm_table_key keys[LEAF_KEYS];
+  sdm_table_key keys[SDM_TABLE_LEAF_KEYS];
   int count = 0, rc = sdm_table_last_key(to, &seek.start);
   for (uint64_t work = 0; rc == 0 && work < SDM_TABLE_STEP;) {
     sdm_table_entry e;
@@ -152,7 +151,7 @@ static int copy_leaves(sdm_table_file *from, sdm_table_file *to) {
     __builtin_prefetch(sdm_table_home(to, e.key, (size_t)e.key_size));
     keys[count++] = seek.start = sdm_table_key_of(&e);
     work += SDM_TABLE_ENTRY_COST + e.size;
-    if (count < LEAF_KEYS) continue;
+    if (count < SDM_TABLE_LEAF_KEYS) continue;
     rc = add_leaf(to, keys, count);
     count = 0;
   }
@@ -166,6 +165,9 @@ static int copy_progress(sdm_table_file *from, sdm_table_file *to) {
   if (rc == 0)
     rc = from->state.span.is_open ? sdm_table_inherit_span(from, to) : sdm_table_end_span(to);
   if (rc != 0) return rc;
+  bool has_put_off_tree =
+      to->state.tree.order == SDM_TABLE_UNORDERED && from->state.tree.order != SDM_TABLE_UNORDERED;
+  if (has_put_off_tree) to->state.tree.order = SDM_TABLE_CONVERTING;
   to->state.is_blurred = from->state.is_blurred;
   to->state.has_blurred_goals = from->state.has_blurred_goals;
   to->state.cuts = from->state.cuts;

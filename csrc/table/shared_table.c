@@ -79,6 +79,7 @@ sdm_table *sdm_table_share(sdm_table *t) {
 void sdm_table_free(sdm_table *t) {
   if (!t || t->sharers-- > 0) return;
   sdm_table_close_files(t);
+  sdm_table_sort_drop(&t->sort);
   sdm_store_unref(t->store);
   sdm_free(t->topic);
   sdm_free(t->path);
@@ -119,6 +120,11 @@ static inline int map_current(sdm_table *t) {
   return open_file(t, t->path, &t->file);
 }
 
+static void show_file(sdm_table *t) {
+  assign(&t->view, t->file);
+  if (t->sort) sdm_table_sort_drop(&t->sort); /* Another process has finished the tree. */
+}
+
 int sdm_table_attach(sdm_table *t) {
   sdm_table_state state;
   int rc = map_current(t);
@@ -126,7 +132,7 @@ int sdm_table_attach(sdm_table *t) {
   rc = sdm_table_read_state(t->file, &state);
   if (rc != 0) return rc;
   t->is_ordered |= state.tree.order != SDM_TABLE_UNORDERED;
-  if (state.ready) assign(&t->view, t->file);
+  if (state.ready) show_file(t);
   return 0;
 }
 
@@ -174,12 +180,19 @@ static int install_next(sdm_table *t) {
   return check_topic_exists(t);
 }
 
+/* Whether the file is being built, and gets its tree at the end (sort.h). */
+static bool is_sorted_later(const sdm_table *t) {
+  const sdm_table_state *s = &t->file->state;
+  return !s->ready && t->may_sort && s->tree.order == SDM_TABLE_CONVERTING &&
+         s->keys + s->extended <= SDM_TABLE_SORT_KEYS_MAX;
+}
+
 static int create_next(sdm_table *t, const sdm_table_header *h) {
   const sdm_env *env = &t->store->env;
   uint64_t bytes = h->slot_count * sizeof(uint64_t) + (t->file ? t->file->state.live_bytes : 0);
   int rc = sdm_table_check_space(&t->space, env->fs, env->root, bytes);
   if (rc == 0) rc = sdm_table_file_create(env->fs, t->next_path, h, &t->next);
-  if (rc != 0 || !t->is_ordered) return rc;
+  if (rc != 0 || !t->is_ordered || (t->file ? is_sorted_later(t) : t->may_sort)) return rc;
   t->next->state.tree.order = SDM_TABLE_ORDERED;
   return sdm_table_commit(t->next);
 }
@@ -214,8 +227,13 @@ int sdm_table_force_rewrite(sdm_table *t) {
   return cancel_rewrite(t);
 }
 
-/* Release 0.4.0 expects the seed itself. It cannot finish a partial tree, so it starts again. */
-static uint64_t rewrite_id(const sdm_table_file *next) { return next->header.seed << 1; }
+/* Release 0.4.0 expects the seed itself. It cannot finish a partial tree, so it starts again. So
+** does 0.5.0 if the copy puts off its tree, since it would take the result for a converted file. */
+static uint64_t rewrite_id(const sdm_table *t) {
+  bool puts_off_tree = t->file->state.tree.order == SDM_TABLE_CONVERTING &&
+                       t->next->state.tree.order == SDM_TABLE_UNORDERED;
+  return t->next->header.seed << (puts_off_tree ? 2 : 1);
+}
 
 static int start_rewrite(sdm_table *t) {
   sdm_table_header h = t->file->header;
@@ -231,15 +249,15 @@ static int start_rewrite(sdm_table *t) {
   }
   if (rc == 0) rc = check_topic_exists(t);
   if (rc != 0) return rc;
-  t->file->state.next_seed = rewrite_id(t->next);
+  t->file->state.next_seed = rewrite_id(t);
   return sdm_table_commit(t->file);
 }
 
 static bool resume_rewrite(sdm_table *t) {
   uint64_t seed = t->file->state.next_seed;
-  if (t->next && rewrite_id(t->next) != seed) assign(&t->next, NULL);
+  if (t->next && rewrite_id(t) != seed) assign(&t->next, NULL);
   if (seed == 0 || (!t->next && open_file(t, t->next_path, &t->next) != 0)) return false;
-  return rewrite_id(t->next) == seed && has_name(t, t->next, t->next_path) &&
+  return rewrite_id(t) == seed && has_name(t, t->next, t->next_path) &&
          sdm_table_load(t->next) == 0;
 }
 
@@ -275,6 +293,12 @@ static int agree_on_order(sdm_table *t) {
   return cancel_rewrite(t);
 }
 
+static bool needs_rewrite(const sdm_table *t) {
+  const sdm_table_state *s = &t->file->state;
+  if (t->full || sdm_table_needs_rewrite(&t->file->header, s)) return true;
+  return s->tree.order == SDM_TABLE_CONVERTING && !is_sorted_later(t);
+}
+
 static int step_locked(sdm_table *t, sdm_table_change *change, void *context) {
   int rc = map_current(t);
   if (rc == SDM_CORRUPT) return sdm_table_discard(t, rc);
@@ -291,7 +315,7 @@ static int step_locked(sdm_table *t, sdm_table_change *change, void *context) {
 
   int status = t->full ? SDM_TABLE_MORE : change(t, context);
   if (status < 0 || !t->file) return status;
-  if (t->full || sdm_table_needs_rewrite(&t->file->header, &t->file->state)) rc = rewrite(t);
+  if (needs_rewrite(t)) rc = rewrite(t);
   return rc < 0 || status == SDM_TABLE_DONE ? rc : status;
 }
 
@@ -431,40 +455,57 @@ int sdm_table_apply_at(sdm_table *t, uint32_t index, sdm_table_partition *p, con
   return sdm_table_commit_partition(t->file, index, p);
 }
 
-int sdm_table_publish(sdm_table *t, bool ends_span) {
-  SDM_ASSERT(sdm_lock_is_held(&lock_of(t)->mutex));
-  sdm_table_file *f = t->file;
-  int rc = f->state.expiring ? sdm_table_expire(f) : 0;
-  t->full = rc == SDM_TABLE_NO_ROOM;
-  if (rc != 0 || f->state.expiring) return rc < 0 ? rc : SDM_TABLE_MORE;
-  if (ends_span && f->state.span.is_open && (rc = sdm_table_end_span(f)) != 0) return rc;
-  if (!f->state.ready) {
-    f->state.ready = 1;
-    if ((rc = sdm_table_commit(f)) < 0) return rc;
-  }
-  assign(&t->view, f);
-  t->discards = 0;
-  return SDM_TABLE_DONE;
-}
-
 static bool holds_lease(const sdm_table *t, uint64_t holder) {
   const sdm_table_lease *lease = &t->file->page->lease;
   return lease->holder == holder && lease->ticket == sdm_lock_owner_ticket(t->store->env.owner);
 }
 
 /* It expires, because a coroutine that is fetching can be dropped without notice. */
-int sdm_table_take_lease(sdm_table *t, uint64_t holder) {
+static int take_lease(sdm_table *t, uint64_t holder, int64_t lease_ms) {
   SDM_ASSERT(sdm_lock_is_held(&lock_of(t)->mutex));
   sdm_table_lease *lease = &t->file->page->lease;
   sdm_lock_owner *owner = t->store->env.owner;
   int64_t now = sdm_monotonic_ms(), age = sdm_sub_sat(now, lease->renewed_ms);
-  if (!holds_lease(t, holder) && age >= 0 && age < LEASE_MS) {
+  if (!holds_lease(t, holder) && age >= 0 && age < lease_ms) {
     int rc = sdm_ticket_is_live(owner, lease->ticket);
     if (rc != 0) return rc < 0 ? rc : SDM_TABLE_LOCKED;
   }
   *lease = (sdm_table_lease){sdm_lock_owner_ticket(owner), holder, now};
   return SDM_TABLE_DONE;
 }
+
+/* The lease keeps processes from each sorting the keys. It is short, since a handle may stop after
+** any step. A rewrite would lose the tree, so that finishes first. */
+__attribute__((noinline)) static int add_tree(sdm_table *t) {
+  enum { SORT_LEASE_MS = 50 };
+  if (t->file->state.next_seed != 0) return SDM_TABLE_MORE;
+  int rc = take_lease(t, (uintptr_t)t, SORT_LEASE_MS);
+  if (rc != 0) return rc;
+  rc = sdm_table_sort_step(t->file, &t->sort);
+  t->full = rc == SDM_TABLE_NO_ROOM;
+  if (rc == 0) return SDM_TABLE_MORE;
+  sdm_table_drop_lease(t, (uintptr_t)t);
+  return rc == 1 ? SDM_TABLE_DONE : rc;
+}
+
+int sdm_table_publish(sdm_table *t, bool ends_span) {
+  SDM_ASSERT(sdm_lock_is_held(&lock_of(t)->mutex));
+  sdm_table_file *f = t->file;
+  int rc = f->state.expiring ? sdm_table_expire(f) : 0;
+  t->full = rc == SDM_TABLE_NO_ROOM;
+  if (rc != 0 || f->state.expiring) return rc < 0 ? rc : SDM_TABLE_MORE;
+  if (is_sorted_later(t) && (rc = add_tree(t)) != 0) return rc;
+  if (ends_span && f->state.span.is_open && (rc = sdm_table_end_span(f)) != 0) return rc;
+  if (!f->state.ready) {
+    f->state.ready = 1;
+    if ((rc = sdm_table_commit(f)) < 0) return rc;
+  }
+  show_file(t);
+  t->discards = 0;
+  return SDM_TABLE_DONE;
+}
+
+int sdm_table_take_lease(sdm_table *t, uint64_t holder) { return take_lease(t, holder, LEASE_MS); }
 
 void sdm_table_drop_lease(sdm_table *t, uint64_t holder) {
   if (holds_lease(t, holder)) t->file->page->lease = (sdm_table_lease){0};

@@ -9,6 +9,7 @@
 #include "base/spin.h"
 #include "sediment.h"
 #include "table/hash_table.h"
+#include "table/sort.h"
 #include "table/space.h"
 
 #define SDM_TABLE_SUFFIX ".shared"
@@ -38,6 +39,8 @@ typedef struct sdm_table { /* for one thread at a time */
   bool full;                 /* nothing can be applied before `file` is rewritten */
   bool keeps_tombstones;     /* its builds give no key a home (versions.h) */
   bool is_ordered;           /* its files get a tree; also set once it has seen one that has */
+  bool may_sort;             /* its builds end at fixed goals, so their tree can come last */
+  sdm_table_sort *sort;      /* kept while that is added, even if the files are closed */
   int64_t retry_ms;          /* no optional rewrite starts before this monotonic time */
   double fraction_read;      /* of the log, by the build; an estimate, or 0 if unknown */
   bool short_of_space;       /* this handle no longer presizes files */

@@ -9,13 +9,15 @@
 ** and cannot be converted, a range scans it for every 128 keys. The tree takes 10 to 20 bytes per
 ** key.
 **
-** Other rewrites append whole leaves (rewrite.h). Meanwhile the tree is partial: it has all keys up
-** to its last one, and ignores changes beyond that.
+** Other rewrites and builds append whole leaves (rewrite.h, sort.h). Meanwhile the tree is partial:
+** it has all keys up to its last one, and ignores changes beyond that.
 */
 #ifndef SDM_TABLE_TREE_H
 #define SDM_TABLE_TREE_H
 
 #include "table/tree_node.h"
+
+enum { SDM_TABLE_LEAF_KEYS = 50 }; /* in an appended leaf; the next few inserts need no split */
 
 /* The work to do in one step that adds or deletes keys, which takes longer with a tree. */
 static inline uint64_t sdm_table_step_size(const sdm_table_file *f) {

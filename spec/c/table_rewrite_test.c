@@ -2,6 +2,7 @@
 #include "store_fixture.h"
 #include "table/cursor.h"
 #include "table/rewrite.h"
+#include "table/sort.h"
 #include "table/span.h"
 #include "table/versions.h"
 
@@ -106,6 +107,31 @@ TEST(a_tree_that_is_copied_in_steps_has_the_published_keys) {
   }
   CHECK(partial_steps > 100 && inherited_spans > 10);
   finish(from);
+}
+
+/* Two processes take turns at random, and each is killed now and then. */
+TEST(a_tree_that_is_sorted_in_steps_has_the_keys_that_changed_meanwhile) {
+  int partial_changes = 0;
+  for (int round = 0; round < 40; round++) {
+    sdm_table_file *f = start();
+    sdm_table_sort *sorts[2] = {0};
+    int rc;
+    f->state.tree.order = SDM_TABLE_CONVERTING;
+    toggle_span(f);
+    for (uint32_t key = 0; key < KEYS; key++) put(f, key, draw(8), NULL);
+    while ((rc = sdm_table_sort_step(f, &sorts[draw(2)])) == 0) {
+      if (draw(16) == 0) sdm_table_sort_drop(&sorts[draw(2)]);
+      if (draw(10) != 0) continue;
+      partial_changes += f->state.tree.height > 0;
+      change_keys(f);
+    }
+    CHECK(rc == 1);
+    if (f->state.span.is_open) toggle_span(f);
+    check_order(f);
+    for (int i = 0; i < 2; i++) sdm_table_sort_drop(&sorts[i]);
+    finish(f);
+  }
+  CHECK(partial_changes > 10);
 }
 
 TEST(a_file_with_a_deferred_commit_cannot_be_continued) {

@@ -65,6 +65,45 @@ describe("building a shared table", function()
     end)
   end
 
+  it("continues an ordered build that was abandoned after any step", function()
+    local KEYS = 6000
+    fill(KEYS, KEYS)
+    local steps_taken, status = 0, nil
+    repeat
+      steps_taken = steps_taken + 1
+      local map, id, cut = assert(core.map_open(topic)), nil, nil
+      map:require_order()
+      for _ = 1, steps_taken do
+        status, id, cut = assert(map:step(true, id, cut))
+        assert.is_true(not map:count() or map:is_ordered()) -- No reader sees it without its tree.
+      end
+      map:close()
+      local state, seen, last = assert(store:table("t", { shared = true, ordered = true })), 0, ""
+      for key in state:range() do
+        assert(key > last)
+        seen, last = seen + 1, key
+      end
+      assert.same({ KEYS, true }, { seen, state.map:is_ordered() })
+      assert.is_nil(state:stats().note_code)
+      state:close()
+      assert(os.remove(path .. "/" .. of.snapshots(path)[1]))
+    until status == steps.DONE
+  end)
+
+  it("orders keys whose common prefix shrinks during the build", function()
+    local keys = {}
+    for _, prefix in ipairs { ("p"):rep(40), "ppp\0\0\0\0\0\0\0\0\0", "p\255", "" } do
+      for i = 1, 2500 do keys[#keys + 1] = prefix .. i * 7919 % 2503 .. ("\0"):rep(i % 3) end
+      keys[#keys + 1] = prefix
+    end
+    for _, key in ipairs(keys) do assert(topic:append(key, "v")) end
+    table.sort(keys, core.key_less)
+    local state, walked = assert(store:table("t", { shared = true, ordered = true })), {}
+    for key in state:range() do walked[#walked + 1] = key end
+    assert.same(keys, walked)
+    for _, key in ipairs(keys) do assert(state:ceiling(key) == key) end
+  end)
+
   it("bounds the file of an ordered table with small values #slow", function()
     local state, largest = assert(store:table("t", { shared = true, ordered = true })), 0
     for i = 1, 30000 do

@@ -330,6 +330,7 @@ static int step(sdm_table *t, update *u, int wait_ms) {
   if (rc == 0) rc = sdm_topic_partitions(u->topic);
   if (rc > 0) {
     sdm_table_set_partitioning(t, u->topic->partitioning);
+    t->may_sort = true;
     rc = u->own_count == 0 && is_current(t, u) ? 0 : step_if_room(t, u, wait_ms);
   }
   if (rc != SDM_TABLE_MORE) close_reader(t);
