@@ -9,7 +9,7 @@ local has_jit = rawget(_G, "jit") ~= nil
 
 --- Prepares an empty directory. Returns a function that runs one round and returns the seconds of
 --- both sides, and optionally one that checks the results and cleans up.
----@alias bench.application fun(directory: string): (fun(): number, number), function?
+---@alias bench.application fun(directory: string): function, function?
 
 ---@type { [1]: string, [2]: string, [3]: bench.application, [4]: number, jit: number? }[]
 local ROWS = { -- name, baseline, application, limit, and LuaJIT's limit if it differs
