@@ -71,6 +71,11 @@ function loader(name)
   return modules[name] or core.call_uninterrupted(call_with_globals, run, name)
 end
 
+-- They run once for each module, and LuaJIT would spend more time on their traces than it gains.
+for _, f in ipairs(needed.jit and { call_with_globals, needed.require, run, loader } or {}) do
+  needed.jit.off(f)
+end
+
 -- Such a program leaves the loader of the previous copy of this file.
 local function is_free(entry)
   return type(entry) ~= "function" or getinfo(entry, "S").source:find "sediment/base/lazy" ~= nil
