@@ -178,6 +178,7 @@ static void add_functions(lua_State *L) {
   };
   sdml_functions(L, functions);
   sdml_add_checkpoints(L);
+  sdml_add_members(L);
   sdml_add_events(L);
   sdml_add_haproxy(L);
   sdml_add_sources(L);

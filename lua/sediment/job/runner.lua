@@ -83,7 +83,7 @@ local REDELIVERED = "the records since the last commit are delivered again by th
 ---@field interruption? string
 ---@field recovers_at? integer
 ---@field tick_at? integer
----@field commit_bytes? integer
+---@field commit_bytes? integer|false
 ---@field handles? sediment.job.handles
 ---@field has_returned_failure? boolean
 
@@ -168,8 +168,9 @@ local function has_output(run) return run.output ~= nil and run.output:has_outpu
 
 -- A record is judged only by the failures of its own calls.
 local function watch_failures(run, on_record)
+  local checkpoint = transient.checkpoint
   return function(record, state)
-    run.record_began = transient.checkpoint()
+    run.record_began = checkpoint()
     return on_record(record, state)
   end
 end

@@ -164,15 +164,18 @@ end
 
 ---@param self table
 ---@param tbl table
----@param key string
----@param ended_at? integer a tombstone with this timestamp, or with -1 any, is no conflict
+---@param keys table<string, integer|false> the timestamp of a tombstone that is no conflict, or -1
+--- for any
 ---@return true?, any, string?
-function reads.depend_on_key(self, tbl, key, ended_at)
+function reads.depend_on_keys(self, tbl, keys)
   reads.stop_reading_only(self)
-  local is_own, message, code = depend(self, self:enlist("get", tbl), key)
-  if is_own == nil then return nil, message, code end
-  assert(not is_own, "conditions must precede the writes")
-  if ended_at then self.buffer:allow_expiry(tbl.topic, key, ended_at) end
+  self:enlist("get", tbl)
+  for key, ended_at in pairs(keys) do
+    local is_own, message, code = depend(self, tbl, key)
+    if is_own == nil then return nil, message, code end
+    assert(not is_own, "conditions must precede the writes")
+    if ended_at then self.buffer:allow_expiry(tbl.topic, key, ended_at) end
+  end
   return true
 end
 

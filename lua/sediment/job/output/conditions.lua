@@ -171,7 +171,7 @@ end
 local function check_read(tx, list, read, cache)
   if read.key then
     local ended_at = not read.offset and ANY_TIME or read.deadline
-    transaction.call(tx, "depend_on_key", read.tbl, read.key, ended_at)
+    transaction.call(tx, "depend_on_keys", read.tbl, { [read.key] = ended_at or false })
     return fail_if_changed(CHANGED, changed_key(list, read, cache), read.tbl)
   end
   transaction.call(tx, "depend_on_range", { tbl = read.tbl, low = read.low, high = read.high })
@@ -196,11 +196,11 @@ end
 
 local function overwritten_key(tx, read, versions)
   local tbl = read.tbl
+  local keys = {}
   for key in pairs(versions) do
-    if access.covers(tbl, key) then
-      transaction.call(tx, "depend_on_key", tbl, key, allowed_expiry(read, key))
-    end
+    if access.covers(tbl, key) then keys[key] = allowed_expiry(read, key) or false end
   end
+  transaction.call(tx, "depend_on_keys", tbl, keys)
   for key, records in pairs(appended({ read }, tbl, {}).records) do
     local is_own = versions[key] and access.covers(tbl, key)
     if is_own and is_overwritten(read, key, records) then return key end

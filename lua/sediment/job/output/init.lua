@@ -42,7 +42,7 @@ local RESTORE_STORE = "restore the store from a backup\n" ..
 ---@field full integer the size at which the outbox is committed
 ---@field least_full integer
 ---@field is_tight? boolean `full` was lowered for a call with a large output
----@field retry_at? integer the size before a call whose output did not fit after it
+---@field retry_at integer|false the size before a call whose output did not fit after it
 local Output = {}
 Output.__index = Output
 
@@ -53,13 +53,13 @@ function Output.new(run)
   local self = setmetatable({
     run = run, outbox = outbox, state_topics = StateTopics.new(outbox, run.now),
     windows = Windows.new(run, outbox), unfenced = run.is_cluster and {} or nil,
-    length = 0, bytes = 0, stopped = false,
+    length = 0, bytes = 0, stopped = false, retry_at = false,
     full = size_limits.USUAL, least_full = size_limits.LEAST,
   }, Output)
   self.store = new_store(outbox, self.state_topics, self.windows, run.options.handles)
   self.warn = output_warnings.new(self)
-  outbox.pace = run.host.pace
-  function outbox.on_overflow() self.retry_at = self.bytes > 0 and self.bytes or nil end
+  outbox.pace = run.host.pace or false
+  function outbox.on_overflow() self.retry_at = self.bytes > 0 and self.bytes end
   function outbox.on_table(tbl)
     if self.unfenced then return table.insert(self.unfenced, tbl) end
     if self.history then own_commits.await(outbox, tbl, self.history.outputs) end
@@ -146,9 +146,9 @@ end
 ---@return boolean
 function Output:must_commit()
   local outbox = self.outbox
-  if outbox.bytes < self.full then return self.retry_at ~= nil end
+  if outbox.bytes < self.full then return self.retry_at ~= false end
   coalescing.apply(outbox)
-  return outbox.bytes >= self.full / 2 or self.retry_at ~= nil or self.is_tight == true
+  return outbox.bytes >= self.full / 2 or self.retry_at ~= false or self.is_tight == true
 end
 
 --- Calls the callbacks of append_async, and raises if a failure has gone unreported.
@@ -332,7 +332,7 @@ function Output:reset(hook)
   end
   self.windows:clear()
   hook()
-  self.outbox.on_full = nil
+  self.outbox.on_full = false
   for _, target in pairs(self.outbox.targets) do target.is_read = false end
 end
 

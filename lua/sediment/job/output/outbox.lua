@@ -16,6 +16,8 @@ local transaction = require "sediment.transaction"
 local transient = require "sediment.base.transient"
 local usage = require "sediment.base.usage"
 
+local type = type
+
 local MIB = 1024 * 1024
 local LIMIT = 15 * MIB -- A transaction holds 16 MiB, with its offsets.
 local FRAMING = 32
@@ -47,7 +49,7 @@ local ENTANGLED = "on_change has used a key of table %s after a write that was t
 ---@field writes any[] four items each: target, key, value, and a timestamp, a version or false
 ---@field conditions sediment.job.condition[]
 ---@field callback_writes sediment.job.callback_write[]
----@field observed? table<sediment.job.version, sediment.job.target> by the one that is running
+---@field observed? table<sediment.job.version, sediment.job.target>|false by the one that is running
 ---@field entangled? string a table in which one may be based on a write that was taken back
 ---@field borrowed sediment.job.borrowed
 ---@field now fun(): integer the store's clock
@@ -62,7 +64,7 @@ local ENTANGLED = "on_change has used a key of table %s after a write that was t
 ---@field has_new_write? boolean since the current record began, even if muted
 ---@field is_paused? boolean the job is not calling its script, so a write would be another's
 ---@field has_rejected? boolean a write of another coroutine, whose error may go unseen
----@field thread? thread under a scheduler, the coroutine that runs the job
+---@field thread? thread|false under a scheduler, the coroutine that runs the job
 ---@field owns_tables? boolean no other program writes the tables that the job writes
 ---@field has_replaced? boolean coalescing may drop some writes
 ---@field edits any[] with the next two: see coalescing.edit
@@ -77,10 +79,10 @@ local ENTANGLED = "on_change has used a key of table %s after a write that was t
 ---@field unchecked table<string, string>|false with the next: see unchecked_errors.lua
 ---@field reported table<string, true>
 ---@field followers table[] the script's tables that work in the background
----@field pace? fun() lets other coroutines run during long work
+---@field pace? fun()|false lets other coroutines run during long work
 ---@field on_table? fun(tbl: table) is called with each table that the script opens
 ---@field on_overflow fun() is called before a write fails to fit
----@field on_full? fun() makes room instead of failing
+---@field on_full? fun()|false makes room instead of failing
 local Outbox = {}
 Outbox.__index = Outbox
 
@@ -99,6 +101,8 @@ function Outbox.new(store)
     callbacks = {}, failures = {}, is_muted = false, is_sending = false, borrowed = Borrowed.new(),
     edits = {}, edit_count = 0, may_edit = false, unchecked = false, reported = {},
     since = transient.checkpoint(), followers = {}, tables = setmetatable({}, WEAK_KEYS),
+    -- A missing field would be looked up in the class for each record.
+    thread = false, on_full = false, observed = false, has_callbacks = false, pace = false,
   }, Outbox)
 end
 
@@ -168,9 +172,10 @@ end
 ---@param deadline? integer if that is all that the options set, which then need no check
 ---@return sediment.job.version?, any, string?
 function Outbox:version(method, target, key, value, options, deadline)
-  local plain_size = deadline and target:plain_size(key, value)
+  local plain_size = (deadline or options == nil) and target:plain_size(key, value)
   if plain_size then
-    return { text = text_of(value), deadline = deadline }, plain_size + Target.DEADLINE_BYTES
+    local version = { text = text_of(value), deadline = deadline, tbl = nil, size = nil }
+    return version, deadline and plain_size + Target.DEADLINE_BYTES or plain_size
   end
   if type(options) == "table" and options.sync ~= nil then
     options = check.copy_with(options, "sync")
@@ -277,11 +282,11 @@ end
 -- ---- taking back ----
 
 --- Returns the arguments of `truncate`, and `on_full`, which is off until the caller restores it.
----@return integer length, integer bytes, function? on_full
+---@return integer length, integer bytes, function|false on_full
 function Outbox:savepoint()
   local on_full = self.on_full
   if on_full and self.bytes >= size_limits.LEAST then on_full() end
-  self.on_full, self.may_edit = nil, false
+  self.on_full, self.may_edit = false, false
   return self.length, self.bytes, on_full
 end
 

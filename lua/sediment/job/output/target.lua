@@ -48,7 +48,7 @@ Target.__index = Target
 function Target.new(store, name, now, is_local)
   return setmetatable({
     store = store, name = name, now = now, is_local = is_local, versions = {}, touched = {},
-    noted = 0, listed = {}, reads = {},
+    noted = 0, listed = {}, reads = {}, has_expiry = false,
   }, Target)
 end
 
@@ -171,10 +171,15 @@ end
 ---@param value any
 ---@return integer?
 function Target:plain_size(key, value)
-  local is_plain_key = type(key) == "string" or key == nil and not self.is_compacted
-  local is_plain_value = type(value) == "string" or value == nil or check.whole(value)
-  if not (is_plain_key and is_plain_value) then return nil end
-  local size = size_of(key) + size_of(value)
+  local size = type(key) == "string" and #key or key == nil and not self.is_compacted and 0
+  if not size then return nil end
+  if type(value) == "string" then
+    size = size + #value
+  elseif value == nil or check.whole(value) then
+    size = size + size_of(value)
+  else
+    return nil
+  end
   if size <= self.safe_bytes then return size end
 end
 

@@ -137,7 +137,8 @@ end
 ---@param timestamp number
 ---@return number
 function Set:at_most_now(timestamp)
-  if timestamp > self.clock then self.clock = self.outbox.now() end
+  if timestamp <= self.clock then return timestamp end
+  self.clock = self.outbox.now()
   return math.min(timestamp, self.clock)
 end
 
@@ -146,7 +147,10 @@ end
 local function close(window, stored, text)
   windows.refresh(window)
   local key, value, finish = window.contents:take(stored, text)
-  if window.emitted:add(finish, window.step) then window.contents:set_header(window) end
+  local is_same_window = finish == window.emitted.last and finish > 0
+  if not is_same_window and window.emitted:add(finish, window.step) then
+    window.contents:set_header(window)
+  end
   window.on_close(key, value, finish - window.size, finish)
 end
 

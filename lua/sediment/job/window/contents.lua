@@ -7,13 +7,15 @@ local Emitted = require "sediment.job.window.emitted"
 local check = require "sediment.base.check"
 local codec = require "sediment.table.values.codec"
 local conditions = require "sediment.job.output.conditions"
+local core = require "sediment.core"
 local errors = require "sediment.base.errors"
 local format = require "sediment.format"
 local last_header = require "sediment.metadata.last_header"
 local lookahead = require "sediment.table.memory.lookahead"
-local record_edits = require "sediment.job.window.record_edits"
 local tables = require "sediment.job.output.table"
 local usage = require "sediment.base.usage"
+
+local has_members, list_members = core.has_members, core.list_members
 
 local HEADER = '{"job":"%s","size_ms":%.0f,"step_ms":%.0f,"format":"%s",' ..
   '"watermark":%.0f,"active_ms":%.0f}'
@@ -39,6 +41,7 @@ local EDITED = "add: fold has changed the record, which other windows and on_lat
 ---@field table sediment.job.table
 ---@field decode function
 ---@field encode function
+---@field spare any[]|false for core.list_members; taken while in use, since a fold may call `add`
 ---@field last_end? integer with `last_prefix`: most records are in the window of the previous one
 ---@field last_prefix? string
 ---@field fetched_offset? integer of the header's record, whose own headers are `fetched`
@@ -64,6 +67,7 @@ function Contents.new(of_job, name)
   if not chosen then return nil, message, code end
   return (setmetatable({
     table = of_job, decode = chosen.decode or same, encode = chosen.encode or only_text,
+    spare = false,
   }, Contents))
 end
 
@@ -72,7 +76,9 @@ end
 ---@param options? table
 function Contents:write(key, text, options)
   self.table.target.is_read = true
-  errors.must(tables.write(self.table, text and "put" or "delete", key, text, options))
+  local done, message, code =
+    tables.write(self.table, text and "put" or "delete", key, text, options)
+  if not done then errors.fail(code, message) end
 end
 
 --- Returns nil if the table is empty, and false if it has something other than windows.
@@ -119,11 +125,16 @@ end
 
 local function prefix_of(finish) return ("w%013.0f"):format(math.max(0, finish)) end
 
-local function store(self, key, ...)
+local function remove(self, key, ...)
   if select("#", ...) == 0 then usage.reject("add", 3, "fold has returned nothing") end
-  local value, problem = ...
-  if value == nil and problem ~= nil then usage.raise("add: fold failed: " .. tostring(problem)) end
-  if value == nil then return self:write(key, nil) end
+  local _, problem = ...
+  if problem ~= nil then usage.raise("add: fold failed: " .. tostring(problem)) end
+  self:write(key, nil)
+end
+
+local function store(self, key, ...)
+  local value = ...
+  if value == nil then return remove(self, key, ...) end
   local ok, text = pcall(self.encode, value)
   if not ok then usage.reject("add", 3, "the result of fold: " .. check.bare(text)) end
   self:write(key, text)
@@ -139,9 +150,13 @@ function Contents:fold(finish, key, fold, record)
   key = self.last_prefix .. key
   conditions.note(self.table, key)
   local text = self.table.view:get(key)
-  local list, length = record_edits.snapshot(record)
+  -- A copy of the record for each fold would cost more, and lose the marks of decoded values.
+  local members = self.spare or {}
+  local length = list_members(members, record)
+  self.spare = false
   store(self, key, fold(text and self.decode(text, key, -1, -1), record))
-  if not record_edits.is_unchanged(list, length) then self.table.outbox:fail(EDITED) end
+  if not has_members(members, length) then self.table.outbox:fail(EDITED) end
+  self.spare = members
 end
 
 local function end_of(stored) return tonumber(stored:sub(2, DIGITS + 1)) end

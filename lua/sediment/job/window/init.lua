@@ -6,6 +6,8 @@ local to_key = require("sediment.table.class").to_key
 local transient = require "sediment.base.transient"
 local usage = require "sediment.base.usage"
 
+local floor, max, type = math.floor, math.max, type
+
 local LATE = "late record: its window from %s in '%s' has closed"
 local FUTURE = "record from the future: its timestamp, %.0f, is more than grace_ms after the " ..
   "clock, so it is treated as late in '%s'"
@@ -133,9 +135,9 @@ function Window:add(key, record, fold)
   elseif not self.set.outliers:is_current(self, timestamp, next_at) then
     windows.advance(self, math.floor(time) - self.grace)
   end
-  timestamp = math.floor(timestamp)
+  timestamp = floor(timestamp)
   local first = last_end_by(self, timestamp) + step
-  local open = math.max(first, self.watermark + step)
+  local open = max(first, self.watermark + step)
   if open <= timestamp + self.size then self.is_active = true end
   -- Without a loop, LuaJIT keeps the caller's trace.
   if step == self.size and open == first and first > self.emitted.last then

@@ -23,6 +23,7 @@ local write = require "sediment.table.write"
 local tables, Own = {}, {}
 
 local UNCOMMITTED, to_key = access.UNCOMMITTED, class.to_key
+local getmetatable, type = getmetatable, type
 
 ---@class sediment.job.table
 ---@field name string
@@ -158,7 +159,7 @@ function tables.write(self, method, key, text, options)
   local version, size, code = self.outbox:version(method, self.target, key, text, options,
     options and deadlines.only(options, self.outbox.now))
   if not version then return nil, size, code end
-  self.view:admit(key, version.text)
+  if not self.real.map then self.view:admit(key, version.text) end
   if text and options and options.timestamp then show_expiry(self, key, options.timestamp) end
   version.tbl, self.target.is_written = self.real, true
   self.outbox:write(self.target, key, version, size, self.coalesces)
@@ -195,12 +196,12 @@ function tables.modify(self, tbl, key, change, instant)
 end
 
 -- A table rejects these options, but jobs of release 0.3.0 may pass them.
-local IGNORED = { add = "if_offset", delete = "ttl" }
+local function without(given, name)
+  if type(given) ~= "table" then return given end
+  return check.copy_with(given, name)
+end
 
 local function record(self, method, key, value, given)
-  if IGNORED[method] and type(given) == "table" then
-    given = check.copy_with(given, IGNORED[method])
-  end
   key = to_key(key, method)
   local done, text, options, change =
     access.prepare(access.JOB, self.real, method, key, value, given)
@@ -213,8 +214,14 @@ local function record(self, method, key, value, given)
 end
 
 function Own:put(key, value, options) return record(self, "put", key, value, options) end
-function Own:add(key, value, options) return record(self, "add", key, value, options) end
-function Own:delete(key, options) return record(self, "delete", key, nil, options) end
+
+function Own:add(key, value, options)
+  return record(self, "add", key, value, without(options, "if_offset"))
+end
+
+function Own:delete(key, options)
+  return record(self, "delete", key, nil, without(options, "ttl"))
+end
 
 -- A counter that the job has already written needs no condition.
 function Own:incr(key, by, options)
@@ -263,12 +270,12 @@ local WRITES = { put = true, add = true, delete = true, incr = true, expire = tr
 for name, row in pairs(methods.ROWS) do
   assert((row.job == "own") == (Own[name] ~= nil), "a job's table:" .. name .. " defies its row")
   local call = Own[name] or function(self, ...) return self.real[name](self.real, ...) end
-  local reads, writes, needs_open = row.reads, WRITES[name], name ~= "close"
+  local reads, raises, writes, needs_open = row.reads, row.raises, WRITES[name], name ~= "close"
   Table[name] = function(self, a, b, c)
     if getmetatable(self) ~= Table then check.bad_receiver(self, Table.__name, name, 2) end
     if needs_open and self.real.closed then error("use after close: the table is closed", 2) end
     if reads then self.target.is_read = true end
-    if row.raises and self.real.is_current and needs_update(self, name, a) then
+    if raises and self.real.is_current and needs_update(self, name, a) then
       freshness.before_read(self.real, name)
     end
     if not writes then return call(self, a, b, c) end

@@ -71,8 +71,11 @@ function View:own(key)
   local target = self.target
   if self.touched ~= target.touched then follow_commit(self) end
   local version = target.versions[key]
-  if not (version and access.covers(self.tbl, key)) then return nil end
+  if not version then return nil end
+  local is_through_this = version.tbl == self.tbl
+  if not (is_through_this or access.covers(self.tbl, key)) then return nil end
   if self.outbox.observed then self.outbox.observed[version] = target end
+  if is_through_this then return version end
   return winning_version(self.tbl, key, version)
 end
 
