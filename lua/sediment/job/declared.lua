@@ -5,7 +5,7 @@ local core = require "sediment.core"
 local errors = require "sediment.base.errors"
 local keyed = require "sediment.table.values.key_format"
 
-local must, unpack = errors.must, rawget(table, "unpack") or unpack
+local must, unpack = errors.must, rawget(table, "unpack") or rawget(_G, "unpack")
 
 local declared = {}
 

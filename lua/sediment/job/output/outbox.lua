@@ -49,7 +49,7 @@ local ENTANGLED = "on_change has used a key of table %s after a write that was t
 ---@field writes any[] four items each: target, key, value, and a timestamp, a version or false
 ---@field conditions sediment.job.condition[]
 ---@field callback_writes sediment.job.callback_write[]
----@field observed? table<sediment.job.version, sediment.job.target>|false by the one that is running
+---@field observed? table<sediment.job.version, sediment.job.target>|false by the running one
 ---@field entangled? string a table in which one may be based on a write that was taken back
 ---@field borrowed sediment.job.borrowed
 ---@field now fun(): integer the store's clock
