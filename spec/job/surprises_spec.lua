@@ -46,6 +46,16 @@ describe("a job", function()
     end)
   end
 
+  it("without state reports compacted records at the start of an added partition", function()
+    local script = plain { rebuild = false, on_record = function() end }
+    assert(input:alter { cleanup_policy = "compact" } and drain(script))
+    assert(input:alter { partitions = 2 })
+    for value = 1, 2 do assert(input:append("a", value, { partition = 1 })) end
+    assert(input:roll(1) and input:compact { force = true })
+    assert.equal(1, drain(script).records)
+    assert.matches("compaction has removed records", fixture.log)
+  end)
+
   it("closes no hourly window for one record that is 40 minutes ahead", function()
     local sums = {}
     local function visit(minute)

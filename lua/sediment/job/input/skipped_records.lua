@@ -52,8 +52,12 @@ local function observe(self, topic, p, offset, after)
   self.expected[topic] = self.expected[topic] or {}
   local expected = self.expected[topic][p] or positions:committed(topic, p)
   self.expected[topic][p] = after
+  if self.needs_all and (expected or self.run.options.group and 0 or offset) < offset then
+    -- Another member of the group may have read them.
+    local from = math.max(expected or 0, positions:committed(topic, p) or 0)
+    check_compaction(self, topic, p, from, offset)
+  end
   if not expected or offset <= expected then return end
-  if self.needs_all then check_compaction(self, topic, p, expected, offset) end
   -- Compaction, transactions and other members of the group also leave gaps.
   local log, index = self.run.source:log(topic, p)
   local to = math.min(offset, log:earliest(index) or 0)
