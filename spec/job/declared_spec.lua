@@ -58,7 +58,7 @@ describe("a script that declares its state", function()
       return function(...) reached[name] = select(place, ...).sums:count() ~= nil end
     end
     local all = script {
-      tables = { sums = {}, other = {}, watched = { on_change = note("on_change", 4) } },
+      tables = { sums = {}, other = {}, lookup = { on_change = note("on_change", 4) } },
       windows = {
         open = { size_ms = 10, on_close = note("on_close", 5), on_late = note("on_late", 4) },
       },
@@ -68,7 +68,7 @@ describe("a script that declares its state", function()
       end,
     }
     for name in ("init on_commit on_done on_reset"):gmatch "%S+" do all[name] = note(name, 1) end
-    assert(store:kv("watched"):put("k", "v"))
+    assert(store:kv("lookup"):put("k", "v"))
     visit(100, 110, 100)
     assert(drain(all, { from = "earliest" }))
     assert.same({
@@ -172,6 +172,49 @@ describe("a script that declares its state", function()
       fill "a=1 b=2"
       assert(drain(seeded) and drain(seeded, { from = "earliest" }))
       assert.same({ a = "101", b = "2", left = "1" }, contents "sums")
+    end)
+
+    it("lets init see the empty tables, and open a window", function()
+      local total, window
+      local cached = script {
+        init = function(db, own)
+          assert(db.sums:add("seed", 1) or db.sums:get "seed")
+          total = tonumber(db.sums:get "total") or 0
+          window = assert(own:window("open", { size_ms = 1000, on_close = function() end }))
+        end,
+        on_record = function(r, db)
+          total = total + 1
+          window:add("k", r, count)
+          assert(db.sums:put("total", total))
+        end,
+      }
+      visit(100, 200)
+      assert(drain(cached) and drain(cached, { from = "earliest" }))
+      assert.same({ seed = "1", total = "2" }, contents "sums")
+    end)
+
+    it("keeps a table to which none of its writes was committed", function()
+      assert(store:kv("users"):put("a", "Ana"))
+      local trying = script { tables = { users = {} }, dead_letter = "dead" }
+      function trying.on_record(r, db)
+        if r.key == "a" then return assert(not db.users:add("a", "new")) end
+        assert(db.users:put(r.key, "new"))
+        error "rejected"
+      end
+      fill "a=1 b=1"
+      assert(drain(trying) and drain(trying, { from = "latest" }))
+      assert.same({ a = "Ana" }, contents "users")
+    end)
+
+    it("stops instead if a former input has contributed to the table", function()
+      assert(input:alter { cleanup_policy = "compact" })
+      assert(store:topic("former", {}):append("a", "100"))
+      fill "b=1"
+      assert(drain(script { topics = { "t", "former" } }) and drain(script()))
+      assert(input:append("b", nil))
+      fill "c=3"
+      support.purge(input)
+      fails("policy", "the log cannot rebuild", script())
     end)
 
     it("finishes emptying in the next run", function()

@@ -3,7 +3,6 @@
 local check = require "sediment.base.check"
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
-local keyed = require "sediment.table.values.key_format"
 
 local must, unpack = errors.must, rawget(table, "unpack") or rawget(_G, "unpack")
 
@@ -91,7 +90,15 @@ local function open_all(script, store, db)
   local handles, class = {}, getmetatable(db) or {}
   class.__index = handles
   setmetatable(db, class)
+  local watched = {} -- Opening these calls on_change, which may use the others.
   for _, name in ipairs(check.sorted_keys(script.tables or NONE)) do
+    if script.tables[name].on_change then
+      watched[#watched + 1] = name
+    else
+      handles[name] = open_table(store, name, script.tables[name], db)
+    end
+  end
+  for _, name in ipairs(watched) do
     handles[name] = open_table(store, name, script.tables[name], db)
   end
   for _, name in ipairs(by_size(script.windows or NONE)) do
@@ -104,19 +111,15 @@ end
 ---@return table
 function declared.bind(script)
   if not script.is_declared then return script end
-  local bound, on_corrupt = { seeded = {} }, script.on_corrupt
+  local bound, on_corrupt = {}, script.on_corrupt
   bound.has_store = script.init or script.on_commit or script.on_done
   if type(on_corrupt) == "function" then
     function bound.on_corrupt(...) return with_db(on_corrupt, 5, bound.db)(...) end
   end
   function bound.init(db, store)
+    if not bound.db then open_all(script, store, db) end
     bound.db = db
-    open_all(script, store, db)
-    if not script.init then return end
-    script.init(db, store)
-    for name in pairs(script.exactly_once and script.tables or NONE) do
-      bound.seeded[name] = check.copy_with(keyed.unwrap(db[name]).target.versions, false)
-    end
+    if script.init then script.init(db, store) end
   end
   return setmetatable(bound, { __index = script })
 end
@@ -152,20 +155,16 @@ function declared.can_reset(run)
   return true
 end
 
---- Empties the tables that the job has written, except for what `init` has just put there.
+--- Empties the tables that the job has written.
 ---@param run sediment.job.run
 function declared.empty(run)
   local script = run.script
-  if not script.is_declared then return end
   for _, name in ipairs(check.sorted_keys(run.storage.record.outputs)) do
     if is_emptied(script, name) then
       -- The old keys and values need not fit the script's present formats.
       local plain = must(run.script_store:kv(name, { ordered = script.tables[name].ordered }))
-      local seeded = script.seeded[name] or NONE
       plain.target.is_emptied = true
-      for key in plain:pairs() do
-        if not seeded[key] then must(plain:delete(key)) end
-      end
+      for key in plain:pairs() do must(plain:delete(key)) end
     end
   end
 end

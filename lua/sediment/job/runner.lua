@@ -175,6 +175,15 @@ local function watch_failures(run, on_record)
   end
 end
 
+-- `init` has seen the old contents of the declared tables, so it is called again.
+local function reset(run)
+  if run.script.is_declared then
+    declared.empty(run)
+    call_hook(run, "init", run.script_store)
+  end
+  call_hook(run, "on_reset", run.script_store)
+end
+
 local function begin(run)
   call_init(run)
   run.on_record = committer.begin(run)
@@ -187,10 +196,7 @@ local function begin(run)
   start_clocks(run)
   if has_output(run) then note_change(run) end
   if run.resetting then
-    committer.reset(run, function()
-      declared.empty(run)
-      call_hook(run, "on_reset", run.script_store)
-    end)
+    committer.reset(run, function() reset(run) end)
     note_change(run)
     commit(run)
   end

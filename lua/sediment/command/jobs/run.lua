@@ -30,8 +30,8 @@ Calls the script's on_record for each record of its topics. In a store, the scri
 commits every commit_every records and at the end, and the next run resumes there. Delivery is at
 least once: if a run is killed, uncommitted records are redelivered. The tables and windows that the
 script declares are committed with its position, so each record counts once in them. With --follow,
-it retries after a failure such as a full disk, and maintains a local store. See docs/jobs.md for
-the script format.]]
+it retries after a failure such as a full disk, and maintains a local store. --from starts the job
+again, which empties the declared tables that it has written. See docs/jobs.md for the script format.]]
 
 --- The clock that jobs are given. Tests set another.
 run.clock = { monotonic_ms = core.monotonic_ms, wall_ms = core.wall_ms }

@@ -82,7 +82,9 @@ end
 ---@param saved sediment.job.saved
 ---@return string?
 function Positions:loss(saved)
-  if saved.incomplete_log then return "it was kept after input records had been removed" end
+  if saved.incomplete_log then
+    return "it was kept after input records had been removed, or an input from the script"
+  end
   for topic, positions in pairs(saved.positions) do
     local existing = existing_partitions(self, topic)
     for p, at in pairs(positions) do

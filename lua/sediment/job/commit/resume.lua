@@ -67,6 +67,13 @@ local function positions_of(job)
   return positions, is_moved, is_rewound
 end
 
+-- The tables still count its records, but starting again would not read them.
+local function has_former_input(job)
+  local former = check.copy_with(job.record.inputs, false)
+  for _, topic in ipairs(job.run.script.reads) do former[topic] = nil end
+  return job.run.script.is_declared and next(former) ~= nil
+end
+
 local function is_at_start(job, positions)
   for _, input in ipairs(job.run.positions.inputs) do
     local at = partitions.find(positions, input)
@@ -185,7 +192,7 @@ return function(job)
   local saved = {
     positions = positions, caught_up = job.record.newest.time or run.positions.began,
     history = history.of_table_job(facts), own = job_commit.map_of(facts.own),
-    resetting = facts.resetting, incomplete_log = facts.incomplete,
+    resetting = facts.resetting, incomplete_log = facts.incomplete or has_former_input(job),
     is_done = facts.done == true and job.record.newest.token ~= nil,
   }
   -- An operator who has moved every partition has chosen to continue with the tables as they are.

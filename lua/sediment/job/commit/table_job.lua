@@ -112,7 +112,8 @@ function TableJob:resume(saved)
   output.is_done = saved ~= nil and saved.is_done
   output.lacks_commits = not (saved or run.from ~= nil or run.resetting)
   run.unsaved = true
-  output:resume(saved ~= nil)
+  local will_repeat_init = run.script.is_declared and run.resetting
+  output:resume(saved ~= nil or will_repeat_init == true)
 end
 
 --- Updates the tables that the job only reads.

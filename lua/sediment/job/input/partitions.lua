@@ -212,7 +212,8 @@ function partitions.loss(input, first, compaction_counts)
   end
   local has_only_markers = input.is_overdue and not input.may_have_gaps -- on a cluster
   if compaction_counts and not has_only_markers and has_gaps(input, first) then
-    return input.name .. " was compacted, and the script has windows or rebuild = false"
+    local verb = input.is_overdue and " may have been compacted" or " was compacted"
+    return input.name .. verb .. ", and the script has windows or rebuild = false"
   end
 end
 

@@ -49,12 +49,16 @@ end
 --- Adds what the script has done since the last call. Returns a topic that shows a replay to be
 --- wrong, because the job both reads and writes it.
 ---@param self sediment.job.history
----@param targets table<string, sediment.job.target>
+---@param outbox sediment.job.outbox
 ---@param in_replay boolean
 ---@return string?
-function history.collect(self, targets, in_replay)
-  for name, target in pairs(targets) do
-    if target.has_output then self.outputs[name] = true end
+function history.collect(self, outbox, in_replay)
+  for name, target in pairs(outbox.targets) do
+    -- A replay depends on attempted writes too. A job with tables may empty what it has written.
+    local is_new = target.has_output and not self.outputs[name]
+    if is_new and (not outbox.owns_tables or outbox:has_written(target, 0)) then
+      self.outputs[name] = true
+    end
     if target.is_read then self.reads[name] = true end
     if target.is_read and in_replay then self.replay_reads[name] = true end
     target.is_read = false

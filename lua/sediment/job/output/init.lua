@@ -166,7 +166,7 @@ end
 
 local function collect_history(self)
   local run = self.run
-  local own_output = history.collect(self.history, self.outbox.targets, run.replay ~= nil)
+  local own_output = history.collect(self.history, self.outbox, run.replay ~= nil)
   if own_output then run.checkpoint:reject_feedback(own_output) end
 end
 
@@ -293,7 +293,7 @@ function Output:undo_record()
   local has_failed = not self.stopped
   if has_failed then self.outbox:truncate(self.length, self.bytes) end
   self.stopped = false
-  collect_history(self) -- An inexact replay is no failure of the record.
+  if self.run.checkpoint then collect_history(self) end -- An inexact replay is not its failure.
   if has_failed then self.outbox.unchecked = false end
   return has_failed
 end
@@ -327,6 +327,7 @@ end
 function Output:reset(hook)
   collect_history(self)
   function self.outbox.on_full()
+    if not self.run.checkpoint then collect_history(self) end
     self:transact()
     self:after_commit()
   end
