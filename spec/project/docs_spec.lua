@@ -343,7 +343,7 @@ describe("docs/jobs.md, docs/job-reference.md and docs/cli.md", function()
       end
     end
     scripts.remove(directory)
-    assert.equal(25, count)
+    assert.equal(26, count)
   end)
 
   it("names every field of a script, and every command", function()
