@@ -217,6 +217,28 @@ describe("a script that declares its state", function()
       fails("policy", "the log cannot rebuild", script())
     end)
 
+    it("stops instead if the job has written the table without exactly_once", function()
+      local sums = assert(store:kv "sums")
+      fill "a=1"
+      assert(drain {
+        group = "g", topics = { "t" }, checkpoint = true,
+        on_record = function(r, state) state.sum = assert(sums:incr(r.key, 1, { init = 0 })) end,
+      })
+      fails("policy", "has no on_reset", script())
+    end)
+
+    it("empties a large table in several transactions", function()
+      local function write(_, db)
+        for i = 1, 3000 do assert(db.sums:put(i .. ("k"):rep(1000), "")) end
+      end
+      fill "a=1"
+      assert(drain(script { on_record = write }))
+      local most = 0
+      local function note(db) most = math.max(most, db.sums.outbox.bytes) end
+      assert(drain(script { on_reset = note }, { from = "latest" }))
+      assert.same({ {}, true }, { contents "sums", most < 1100000 })
+    end)
+
     it("finishes emptying in the next run", function()
       fill "a=1"
       assert(drain(script()))

@@ -3,6 +3,7 @@
 local check = require "sediment.base.check"
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
+local size_limits = require "sediment.job.output.size_limits"
 
 local must, unpack = errors.must, rawget(table, "unpack") or rawget(_G, "unpack")
 
@@ -149,7 +150,12 @@ end
 function declared.can_reset(run)
   if run.script.on_reset then return true end
   if not run.script.is_declared then return false end
-  for name in pairs(run.storage.record.outputs) do
+  -- A job without exactly_once has not recorded what it has written.
+  local record = run.storage.record
+  if next(run.storage.commits) and not (record.newest.token or record.facts.serial) then
+    return false
+  end
+  for name in pairs(record.outputs) do
     if not is_rebuilt(run.script, name) then return false end
   end
   return true
@@ -158,13 +164,16 @@ end
 --- Empties the tables that the job has written.
 ---@param run sediment.job.run
 function declared.empty(run)
-  local script = run.script
+  local script, outbox = run.script, run.output.outbox
   for _, name in ipairs(check.sorted_keys(run.storage.record.outputs)) do
     if is_emptied(script, name) then
       -- The old keys and values need not fit the script's present formats.
       local plain = must(run.script_store:kv(name, { ordered = script.tables[name].ordered }))
       plain.target.is_emptied = true
-      for key in plain:pairs() do must(plain:delete(key)) end
+      for key in plain:pairs() do
+        must(plain:delete(key))
+        if outbox.bytes >= size_limits.TABLE_JOB then outbox.on_full() end -- It bounds the memory.
+      end
     end
   end
 end
