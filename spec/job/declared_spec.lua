@@ -193,6 +193,20 @@ describe("a script that declares its state", function()
       assert.same({ seed = "1", total = "2" }, contents "sums")
     end)
 
+    it("shows the old contents to no function of the script, and calls init once", function()
+      local calls = {}
+      local function note(name) calls[#calls + 1] = name end
+      local watching = script {
+        tables = { sums = { on_change = function(key, value) note(key .. "=" .. value) end } },
+        init = function(db) note("init with " .. db.sums:count()) end,
+      }
+      fill "a=1 a=2"
+      assert(drain(watching))
+      calls = {}
+      assert(drain(watching, { from = "latest" }))
+      assert.same({ "init with 0" }, calls)
+    end)
+
     it("keeps a table to which none of its writes was committed", function()
       assert(store:kv("users"):put("a", "Ana"))
       local trying = script { tables = { users = {} }, dead_letter = "dead" }

@@ -118,8 +118,8 @@ function declared.bind(script)
     function bound.on_corrupt(...) return with_db(on_corrupt, 5, bound.db)(...) end
   end
   function bound.init(db, store)
-    if not bound.db then open_all(script, store, db) end
     bound.db = db
+    open_all(script, store, db)
     if script.init then script.init(db, store) end
   end
   return setmetatable(bound, { __index = script })
@@ -127,7 +127,11 @@ end
 
 -- ---- starting again ----
 
-local function is_emptied(script, name)
+--- Whether the job empties a table that it has written when it starts again.
+---@param script table
+---@param name string
+---@return boolean
+function declared.is_emptied(script, name)
   local options = (script.tables or NONE)[name]
   if not options or options.keep then return false end
   for _, input in ipairs(script.reads) do
@@ -139,7 +143,7 @@ end
 -- Whether the job can write a topic again without repeating some of its results.
 local function is_rebuilt(script, name)
   local windows = script.windows or NONE
-  if (script.tables or NONE)[name] then return is_emptied(script, name) end
+  if (script.tables or NONE)[name] then return declared.is_emptied(script, name) end
   if windows[name] or windows[name:match "^(.*)%.late$"] then return true end
   return name == script.dead_letter or not script.has_store -- It could not write that any more.
 end
@@ -161,19 +165,27 @@ function declared.can_reset(run)
   return true
 end
 
---- Empties the tables that the job has written.
+--- The tables that a run must empty before the script may see them.
+---@param run sediment.job.run
+---@return string[]
+function declared.to_empty(run)
+  local names = {}
+  if not (run.script.is_declared and run.resetting) or run.options.emptied then return names end
+  for _, name in ipairs(check.sorted_keys(run.storage.record.outputs)) do
+    if declared.is_emptied(run.script, name) then names[#names + 1] = name end
+  end
+  return names
+end
+
 ---@param run sediment.job.run
 function declared.empty(run)
-  local script, outbox = run.script, run.output.outbox
-  for _, name in ipairs(check.sorted_keys(run.storage.record.outputs)) do
-    if is_emptied(script, name) then
-      -- The old keys and values need not fit the script's present formats.
-      local plain = must(run.script_store:kv(name, { ordered = script.tables[name].ordered }))
-      plain.target.is_emptied = true
-      for key in plain:pairs() do
-        must(plain:delete(key))
-        if outbox.bytes >= size_limits.TABLE_JOB then outbox.on_full() end -- It bounds the memory.
-      end
+  local outbox = run.output.outbox
+  for _, name in ipairs(declared.to_empty(run)) do
+    -- The old keys and values need not fit the script's present formats.
+    local plain = must(run.script_store:kv(name, { ordered = run.script.tables[name].ordered }))
+    for key in plain:pairs() do
+      must(plain:delete(key))
+      if outbox.bytes >= size_limits.TABLE_JOB then outbox.on_full() end -- It bounds the memory.
     end
   end
 end

@@ -24,7 +24,7 @@ local step = require "sediment.job.step"
 local transient = require "sediment.base.transient"
 local window_order = require "sediment.job.window.order"
 
-local runner = { RESTART = step.RESTART }
+local runner = { RESTART = committer.RESTART }
 
 local catch = errors.catch
 local call_hook, note_change, commit = schedule.call_hook, schedule.note_change, schedule.commit
@@ -86,6 +86,7 @@ local REDELIVERED = "the records since the last commit are delivered again by th
 ---@field commit_bytes? integer|false
 ---@field handles? sediment.job.handles
 ---@field has_returned_failure? boolean
+---@field emptied? { from: any } the last run has emptied the declared tables
 
 --- One run of a job. After a method has raised a failure, close it unless `recover` returns true.
 --- After a transient failure or the code RESTART, a new run follows with its `next_options`.
@@ -142,8 +143,6 @@ Run.__index = Run
 
 local function call_init(run)
   local output = run.output
-  run.state = run.storage and run.storage:new_state() or {}
-  if output then output.store.handles:begin_run(output.store) end
   -- As a crash would, this ends the consumers and locks of the last run. A scheduler cannot wait.
   local must_collect = run.recovers_at and not run.host.pace
   if must_collect then collectgarbage() end
@@ -175,18 +174,10 @@ local function watch_failures(run, on_record)
   end
 end
 
--- `init` has seen the old contents of the declared tables, so it is called again.
-local function reset(run)
-  if run.script.is_declared then
-    declared.empty(run)
-    call_hook(run, "init", run.script_store)
-  end
-  call_hook(run, "on_reset", run.script_store)
-end
-
 local function begin(run)
-  call_init(run)
-  run.on_record = committer.begin(run)
+  run.state = run.storage and run.storage:new_state() or {}
+  if run.output then run.output.store.handles:begin_run(run.output.store) end
+  run.on_record = committer.begin(run, call_init)
   if run.host.watch_records then run.on_record = run.host.watch_records(run.on_record) end
   if run.dead_letters or run.host.will_retry then
     run.on_record = watch_failures(run, run.on_record)
@@ -196,7 +187,7 @@ local function begin(run)
   start_clocks(run)
   if has_output(run) then note_change(run) end
   if run.resetting then
-    committer.reset(run, function() reset(run) end)
+    committer.reset(run, function() call_hook(run, "on_reset", run.script_store) end)
     note_change(run)
     commit(run)
   end
@@ -316,6 +307,7 @@ function Run:next_options()
   local options, output = check.copy_with(self.options, "counts", self.committed), self.output
   options.from = self.storage and self.from -- Any other run commits it when it opens.
   options.interruption, options.recovers_at = self.interruption, self.recovers_at
+  options.emptied = self.emptied
   options.tick_at, options.needs_fresh_script = self.committed_tick_at, not self.is_script_current
   if output then options.commit_bytes, options.handles = output.retry_at, output.store.handles end
   return options

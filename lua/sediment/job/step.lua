@@ -11,7 +11,7 @@ local window_order = require "sediment.job.window.order"
 local note_change, commit = schedule.note_change, schedule.commit
 
 --- The code of a failure after which a new run continues at once.
-local step = { RESTART = "restart" }
+local step = {}
 
 local READ, FAST_READ = 500, 1000 -- records per read; a fast script gains from fewer reads
 local STRIDE_MS = 20 -- A slow script gets fewer records at once, so that progress stays current.
@@ -174,7 +174,7 @@ local function read(run, wake_at)
   run.in_hand, run.span = errors.must(spans, message, code), 1
   if run.windows and window_order.needs_merge(run.source, run.in_hand) then
     run.is_script_current = run.script.commit_every and commit(run)
-    errors.fail(step.RESTART, "partitions were added")
+    errors.fail(committer.RESTART, "partitions were added")
   end
   run.skipped:check_read(run.in_hand)
 end

@@ -18,7 +18,7 @@ local errors = require "sediment.base.errors"
 local intervals = require "sediment.job.commit.intervals"
 local job_script = require "sediment.job.script"
 
-local committer = {}
+local committer = { RESTART = "restart" } -- the code of a failure that a new run gets past
 
 local OLDER = "the state is older than the committed output; rebuilding it"
 local MUTED = " without writing that output again"
@@ -94,11 +94,22 @@ local function record_handler(run)
   return output:wrap_on_record(checkpoint:record_handler(output:wrap_init(script, run.state)))
 end
 
---- Call it after `init`. Restores the state and positions the source.
+-- The script must not see the old contents of its declared tables, so a run of its own empties
+-- them. Its commits still say that the job is starting again, and the next run calls `init`.
+local function empty_tables(run, from)
+  run.output:reset(function() declared.empty(run) end)
+  committer.commit(run)
+  run.emptied, run.is_script_current = { from = from }, true
+  errors.fail(committer.RESTART, "the tables were emptied")
+end
+
+--- Restores the state and positions the source.
 ---@param run sediment.job.run
+---@param call_init fun(run: sediment.job.run)
 ---@return function on_record
-function committer.begin(run)
-  local storage = run.storage
+function committer.begin(run, call_init)
+  local storage, from = run.storage, run.from
+  if not run.script.is_declared then call_init(run) end
   if not storage then
     run.source:note_end()
     return (job_script.per_key(run.script, run.state, run.script_store))
@@ -107,7 +118,9 @@ function committer.begin(run)
   run.positions:inspect_inputs()
   local saved, reason = storage:load()
   run.resetting = must_reset(run, saved, reason) or nil
-  if reason then run.unsaved = true end
+  local must_empty = declared.to_empty(run)[1] ~= nil
+  if run.script.is_declared and not must_empty then call_init(run) end
+  if reason or must_empty then run.unsaved = true end
   local must_save_now = run.unsaved
   run.positions:resume(saved)
   storage:resume(saved)
@@ -117,6 +130,7 @@ function committer.begin(run)
   local on_record = record_handler(run)
   if must_save_now then committer.commit(run) end
   run.from, run.interruption = nil, nil
+  if must_empty then empty_tables(run, from) end
   return on_record
 end
 

@@ -83,7 +83,7 @@ end
 ---@return string?
 function Positions:loss(saved)
   if saved.incomplete_log then
-    return "it was kept after input records had been removed, or an input from the script"
+    return "it was kept after input records had been removed, or it includes a former input"
   end
   for topic, positions in pairs(saved.positions) do
     local existing = existing_partitions(self, topic)

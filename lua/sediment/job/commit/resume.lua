@@ -69,9 +69,10 @@ end
 
 -- The tables still count its records, but starting again would not read them.
 local function has_former_input(job)
+  if not job.run.script.is_declared or job.record.facts.schema ~= job.schema then return false end
   local former = check.copy_with(job.record.inputs, false)
   for _, topic in ipairs(job.run.script.reads) do former[topic] = nil end
-  return job.run.script.is_declared and next(former) ~= nil
+  return next(former) ~= nil
 end
 
 local function is_at_start(job, positions)

@@ -112,8 +112,7 @@ function TableJob:resume(saved)
   output.is_done = saved ~= nil and saved.is_done
   output.lacks_commits = not (saved or run.from ~= nil or run.resetting)
   run.unsaved = true
-  local will_repeat_init = run.script.is_declared and run.resetting
-  output:resume(saved ~= nil or will_repeat_init == true)
+  output:resume(saved ~= nil and not (run.script.is_declared and run.resetting))
 end
 
 --- Updates the tables that the job only reads.

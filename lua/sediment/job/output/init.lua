@@ -97,7 +97,8 @@ function Output:restore(saved, outputs)
   local run = self.run
   self.history = saved and saved.history or history.new(not saved)
   self.history.outputs = outputs or self.history.outputs
-  self.is_done, self.is_repeated = false, run.from ~= nil and not run.script.on_reset
+  local from = run.from or run.options.emptied and run.options.emptied.from
+  self.is_done, self.is_repeated = false, from ~= nil and not run.script.on_reset
   local marks = saved and not run.resetting and saved.own
   self.state_topics.marks = marks or {}
 end

@@ -1,4 +1,5 @@
 -- Warns once about each output topic of an exactly-once job that is likely to be wrong.
+local declared = require "sediment.job.declared"
 local errors = require "sediment.base.errors"
 
 local must = errors.must
@@ -50,7 +51,8 @@ end
 -- Returns the warning for an output topic that already has records, if that is a reason for one.
 local function repetition_warning(output, target)
   if output.lacks_commits then return HAS_RECORDS:format(output.run.options.group, target.name) end
-  if not output.is_repeated or target.has_windows or target.is_emptied then return nil end
+  if not output.is_repeated or target.has_windows then return nil end
+  if declared.is_emptied(output.run.script, target.name) then return nil end
   return output.history.reads[target.name] and IS_REPEATED:format(target.name)
 end
 

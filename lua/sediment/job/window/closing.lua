@@ -46,12 +46,6 @@ function Set.new(run, outbox)
   return setmetatable(self, Set)
 end
 
-local function find(self, name)
-  for _, window in ipairs(self.list) do
-    if window.name == name then return window end
-  end
-end
-
 --- store:window
 ---@param store table the job's
 ---@param name string
@@ -62,15 +56,12 @@ function Set:open(store, name, given)
     usage.reject("window", 1, "name: string expected, got " .. type(name))
   end
   local window = take_options(given)
-  local other = find(self, name)
-  if other and self.run.resetting and self.run.script.is_declared then -- It is `init` again.
-    other.on_close, other.on_late = window.on_close, window.on_late
-    return other
-  end
   if self.has_begun or self.run.script.key then
     self.outbox:fail "window: open it in init, in a script without the field `key`"
   end
-  if other then return nil, FOREIGN:format(name, "another window"), "exists" end
+  for _, other in ipairs(self.list) do
+    if other.name == name then return nil, FOREIGN:format(name, "another window"), "exists" end
+  end
   self.run.output:fence() -- The windows are read only once.
   local of_job, message, code = store:kv(name, TABLE)
   if not of_job then return nil, message, code end
