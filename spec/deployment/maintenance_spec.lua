@@ -39,7 +39,7 @@ describe("retention and compaction", function()
 
   it("do not run at close without background work, or before the check interval ends", function()
     run_on(0, "store:topic('t', { retention_ms = -1 }):append('k', 'old', { timestamp = 0 }) "
-      .. "store:topic('t', { retention_ms = 1 })")
+      .. "store:topic('t'):alter { retention_ms = 1 }")
     run_on(0, "store:close()")
     box:lua "now = now * 2 open():close()"
     assert.equal("old", contents "t")

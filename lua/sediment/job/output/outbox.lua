@@ -287,7 +287,7 @@ function Outbox:savepoint()
   local on_full = self.on_full
   if on_full and self.bytes >= size_limits.LEAST then on_full() end
   self.on_full, self.may_edit = false, false
-  return self.length, self.bytes, on_full
+  return self.length, self.bytes, on_full or false
 end
 
 ---@param target sediment.job.target
