@@ -26,13 +26,14 @@ describe(PAGE, function()
 
   it("has programs and commands that print what it says", function()
     local blocks, expected = manual.blocks(PAGE, "lua"), {}
-    assert.equal(4, #blocks)
-    local code = blocks[1].code .. blocks[3].code .. blocks[4].code
+    assert.equal(5, #blocks)
+    local code = blocks[1].code .. blocks[3].code .. blocks[4].code .. blocks[5].code
+    assert.is_true(select(2, blocks[5].code:gsub("\n", "")) <= 16)
     for text in code:gmatch "%-%-> ([^\n]+)" do expected[#expected + 1] = text .. "\n" end
     disk.write(directory .. "/example.lua", code)
     local output = scripts.run(directory, "example.lua")
     assert.equal(table.concat(expected), (output:gsub("\t", " ")))
-    assert.equal(2, #manual.blocks(PAGE, "console"))
+    assert.equal(3, #manual.blocks(PAGE, "console"))
     for _, block in ipairs(manual.blocks(PAGE, "console")) do
       local command, printed = block.code:match "^%$ sediment ([^\n]+)\n(.*)"
       local words = {}
@@ -42,16 +43,18 @@ describe(PAGE, function()
     end
   end)
 
-  it("has a worker for nginx", function()
-    if server.missing then return pending(server.missing) end
-    local conf = manual.blocks(PAGE, "nginx")[1].code:gsub("/var/lib/app", directory)
-    local nginx = server.start { workers = 2, init_worker = conf:match "{(.*)}" }
-    finally(function() nginx:stop() end)
-    assert(support.open(directory .. "/shop"):topic("mail"):append("ana", "welcome"))
-    eventually(function() return nginx:log():find "sending to ana" end)
-    nginx:stop()
-    assert.equal("", nginx:errors())
-  end)
+  for i, name in ipairs { "mail", "urgent-mail" } do
+    it("has a worker for nginx on the topic " .. name, function()
+      if server.missing then return pending(server.missing) end
+      local conf = manual.blocks(PAGE, "nginx")[i].code:gsub("/var/lib/app", directory)
+      local nginx = server.start { workers = 2, init_worker = conf:match "{(.*)}" }
+      finally(function() nginx:stop() end)
+      assert(support.open(directory .. "/shop"):topic(name, {}):append("ana", "welcome"))
+      eventually(function() return nginx:log():find "sending to ana" end)
+      nginx:stop()
+      assert.equal("", nginx:errors())
+    end)
+  end
 
   it("has a worker of at most 20 lines that delivers every webhook", function()
     local code = manual.blocks(PAGE, "lua")[2].code

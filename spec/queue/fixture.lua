@@ -55,6 +55,22 @@ function fixture.counts(queue)
   return table.concat(list, " ")
 end
 
+--- The records of queue:tasks, as "value:state ...".
+function fixture.listed(queue, which)
+  local list = {}
+  for i, task in ipairs(assert(queue:tasks(which))) do list[i] = task.value .. ":" .. task.state end
+  return table.concat(list, " ")
+end
+
+--- The result of queue:run or queue:cancel, as "state=count ...".
+function fixture.changed(counts, message)
+  local list = {}
+  for name in ("ready delayed leased waiting dead"):gmatch "%S+" do
+    if assert(counts, message)[name] ~= 0 then list[#list + 1] = name .. "=" .. counts[name] end
+  end
+  return table.concat(list, " ")
+end
+
 function fixture.pass(ms) support.now = support.now + ms end
 
 return fixture

@@ -160,7 +160,17 @@ function reads.range(self, tbl, options, get)
   return true, order:range(options, source)
 end
 
--- ---- for a job's commit ----
+-- ---- for the library's own transactions ----
+
+--- Updates the table as a first read does, but depends on none of its keys.
+---@param self table
+---@param tbl table
+---@return any, any, string?
+function reads.depend_on_table(self, tbl)
+  if self.tables[tbl] == tbl.topic then return true end
+  reads.stop_reading_only(self)
+  return reads.start(self, self:enlist("get", tbl))
+end
 
 ---@param self table
 ---@param tbl table

@@ -3,7 +3,7 @@ local PREFIX, TRUNCATED = "__connect.errors.", "__sediment.errors.truncated"
 local TIMESTAMP = "__sediment.errors.timestamp"
 local FIELD_MAX, HEADERS_MAX, OWN_HEADERS = 256, 100000, 4
 
-local dead_letter = {}
+local dead_letter = { TIMESTAMP = TIMESTAMP }
 
 -- These would hide the letter from a queue, a table or a window on its topic.
 local INERT, ACTIVE = {}, {}

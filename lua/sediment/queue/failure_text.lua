@@ -3,7 +3,7 @@ local unicode = require "sediment.base.unicode"
 
 local failure_text = {}
 
-local BRIEF_MAX = 300
+local BRIEF_MAX = 275 -- With the size of a longer text, it has at most 300 bytes.
 
 --- A function can raise any value, even one whose __tostring fails.
 ---@param value any

@@ -4,8 +4,8 @@
 --- A duration such as "30m", or milliseconds; false means no deadline.
 ---@alias sediment.ttl string|number|false
 
---- A duration such as "5m", or milliseconds; 0 and false mean no delay.
----@alias sediment.delay string|number|false
+--- A duration such as "5m", milliseconds, or a Unix time in milliseconds; 0 and false mean none.
+---@alias sediment.delay string|number|false|{ time: number }
 
 --- Pairs, or values by name.
 ---@alias sediment.given_headers

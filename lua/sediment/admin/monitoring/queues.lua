@@ -42,6 +42,8 @@ queues.METRICS = {
     field "lost" },
   { "queue_resets_total", "counter", "Times that its topic or state was recreated or truncated.",
     field "resets" },
+  { "queue_paused", "gauge", "1 if it is paused.",
+    function(stats) return not stats.error and (stats.paused and 1 or 0) or nil end },
   { "queue_unreadable", "gauge", "1 if the queue's state is missing or cannot be read.",
     function(stats) return stats.error and 1 or 0 end },
 }
@@ -91,6 +93,8 @@ local function with_state(store, queue, f)
   state:close()
   return result, message, code
 end
+
+queues.with_state = with_state
 
 -- A queue whose state was deleted has nothing to change.
 local function unless_missing(result, message, code)

@@ -14,6 +14,7 @@ local function add_problems(list, stats)
     list[#list + 1] = ("Queue '%s' of %s "):format(stats.group, stats.topic) .. format:format(...)
   end
   if stats.error then return add("cannot be read: %s", stats.error) end
+  if stats.paused then add "is paused" end
   if stats.oldest_ms > OLD_MS then
     add("has a record that is unfinished after %s", age(stats.oldest_ms))
   end
@@ -31,6 +32,7 @@ end
 
 local function write_row(write, stats)
   write("<tr><td><b>%s</b><br><small>%s</small>", stats.group, stats.topic)
+  if stats.paused then write "<br><small>paused</small>" end
   if stats.error then return write('<td class="error" colspan="7">%s', stats.error) end
   for _, name in ipairs { "backlog", "leased", "waiting", "delayed" } do
     write('<td class="n">%s', text.grouped(stats[name]))

@@ -138,7 +138,22 @@ local function original_headers(headers)
   -- A record that was a dead letter already had no deadline either.
   if last_header(own, ORIGIN .. "topic") then return own end
   for i, header in ipairs(own) do own[i] = dead_letter.restore(header) end
+  return own
+end
+
+-- The record gets a new timestamp, so a header keeps its identity.
+local function with_first_timestamp(own, headers)
+  local timestamp = last_header(headers, dead_letter.TIMESTAMP)
+  if timestamp and not last_header(own, layout.TIMESTAMP_HEADER) then
+    own[#own + 1] = { layout.TIMESTAMP_HEADER, timestamp }
+  end
   return own[1] and own
+end
+
+---@param letter table
+---@return string?
+function dead_letters.reason(letter)
+  return last_header(letter.headers, ORIGIN .. "exception.message")
 end
 
 --- Returns the record that a letter was made from, if it is one of this queue.
@@ -154,7 +169,8 @@ function dead_letters.original(state, letter, now)
   if not (p and offset and check.whole(tonumber(offset))) then return nil end
   return {
     topic = state.topic_name, partition = tonumber(p), offset = tonumber(offset), key = letter.key,
-    value = letter.value, timestamp = now, headers = original_headers(headers),
+    value = letter.value, timestamp = now,
+    headers = with_first_timestamp(original_headers(headers), headers),
   }
 end
 
