@@ -82,6 +82,19 @@ function cases.beside(directory, kind, count)
   return us, total
 end
 
+-- Tasks with distinct keys on a kv, beside `count` retries.
+function cases.keyed(directory, option, count)
+  local store, measured = assert(sediment.open(directory .. "/store")), 50000
+  local kv = assert(store:kv "work")
+  local queue = assert(store:queue("work", { group = "g", latest = option == "latest" }))
+  for i = 1, count + measured do assert(kv:put(i, ("m"):rep(100))) end
+  for _ = 1, count do assert(queue:retry(queue:take(), { delay = "1d" })) end
+  local us, total = drain({ work = function() return assert(queue:ack(queue:take())) and 1 end },
+    1, measured)
+  assert(store:close())
+  return us, total
+end
+
 if cases[arg[1]] then
   return print(cases[arg[1]](arg[2], arg[3], tonumber(arg[4]), tonumber(arg[5])))
 end
@@ -143,6 +156,14 @@ for _, kind in ipairs(arg[2] and {} or { "backlog", "delayed", "retries" }) do
   compare("Beside other records: " .. kind, {
     { "A thousand", "beside", kind, 1000 }, { "A million", "beside", kind, 1000000 },
   })
+end
+for _, lua in ipairs { arg[-1], OTHER_LUA } do
+  for _, retries in ipairs { 0, 900 } do
+    compare(("Beside %d retries, on %s"):format(retries, lua), {
+      { "Without latest", "keyed", "plain", retries, lua = lua },
+      { "With latest", "keyed", "latest", retries, lua = lua },
+    })
+  end
 end
 compare("Beside a backlog, on " .. OTHER_LUA, {
   { "A thousand", "beside", "backlog", 1000, lua = OTHER_LUA },

@@ -51,3 +51,5 @@ done
 [ ! -d "$checkout/lua/sediment/queue" ] || generate "expiries-$version" write_expiries closed
 ! grep -qs READ_UNDER_TAG "$checkout/lua/sediment/local/offsets.lua" ||
     generate "holds-$version" write_holds closed
+[ ! -d "$checkout/lua/sediment/queue/tasks" ] ||
+    generate "reminders-$version" write_reminders closed

@@ -49,3 +49,23 @@ end
 for _, archive in ipairs(disk.list("spec/compat/data", "queue-")) do
   describe(archive, function() describe_fixture(archive) end)
 end
+
+describe("reminders-5.tar.gz", function()
+  after_each(fixture.cleanup)
+
+  it("has its pause, its option latest, its errors and its ids", function()
+    fixture.begin()
+    local directory = support.foreign()
+    local extract = "tar --warning=no-timestamp -xzf spec/compat/data/reminders-5.tar.gz -C '%s'"
+    assert.equal(0, disk.run(extract:format(directory)))
+    local queue = fixture.open({}, support.open(directory .. "store"))
+    fixture.pass(1)
+    assert.equal("waiting:waiting again:ready dead:dead moved:delayed", fixture.listed(queue))
+    local tasks = queue:tasks()
+    assert.same({ "it is down", "0-2-1700000000000" }, { tasks[1].error, queue:id(tasks[2]) })
+    fixture.pass(3000)
+    assert.equal("", fixture.drain(queue))
+    assert(queue:resume())
+    assert.equal("waiting again moved", fixture.drain(queue))
+  end)
+end)

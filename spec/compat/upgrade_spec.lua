@@ -296,6 +296,25 @@ describe("a live store that the last release shares", function()
     support.cleanup()
   end)
 
+  it("lets that take no task while a queue is paused or has latest, and loses none", function()
+    local store = support.open(directory .. "store")
+    local kv = assert(store:kv "t")
+    local function old_take()
+      return launch(old, [[
+        local store = assert(require("sediment").open(arg[1], { background = false }))
+        local queue, _, code = store:queue("t", { group = "g" })
+        local task = queue and assert(queue:take())
+        print(code or assert(queue:ack(task)) and task.records[1].value)]], "none"):read "*l"
+    end
+    local queue = assert(store:queue("t", { group = "g", latest = true }))
+    assert(kv:put("a", "a") and queue:reject(queue:take()) and queue:run { key = "a" })
+    assert.equal("corrupt", old_take())
+    assert(store:queue("t", { group = "g", latest = false }) and queue:pause())
+    assert.equal("corrupt", old_take())
+    assert(queue:resume())
+    assert.equal("a", old_take())
+  end)
+
   for _, case in ipairs { { "first", old, scripts.root }, { "second", scripts.root, old } } do
     local order, first, second = case[1], case[2], case[3]
 

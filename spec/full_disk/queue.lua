@@ -59,13 +59,21 @@ local calls = {
     return with_held(function(task) return queue:retry(task, { delay = "1h" }) end)
   end,
   ack = function() return with_held(ack) end,
+  run = function() return queue:run { state = "dead" } end,
 }
+
+-- Running these letters writes all their values in one transaction.
+for _ = 1, 100 do assert(queue:reject(assert(queue:take()))) end
 
 -- An ack is so small that it may always fit into the last block of a file.
 fill()
-for _, name in ipairs { "take", "retry", "ack" } do
+for _, name in ipairs { "take", "retry", "run", "ack" } do
   local failures, successes = 0, 0
-  while failures < FAILURES and (name ~= "ack" or held[1]) do
+  local function has_work()
+    if name == "run" then return successes == 0 end
+    return name ~= "ack" or held[1]
+  end
+  while failures < FAILURES and has_work() do
     local before = counts()
     local done, message, code = calls[name]()
     assert(done or code == "disk_full", message)
@@ -78,6 +86,7 @@ end
 assert(os.remove(root .. "/filler"))
 disk.run(("sync -f '%s'"):format(root))
 for _, task in ipairs(held) do assert(ack(task)) end
+assert(calls.run())
 now = now + 3600000
 while true do
   local task, message = queue:take { max = 10 }

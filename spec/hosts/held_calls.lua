@@ -29,6 +29,7 @@ local function use_queue(c)
   for _ = 1, 2 do assert(c.topic:append("k", "v", SYNC)) end
   local task = assert(queue:take())
   assert(queue:extend(task) and queue:ack(task))
+  assert(queue:pause() and queue:run { state = "dead" } and queue:tasks() and queue:resume())
   assert(queue:work(function() is_done = true end))
   while not is_done do c.loop.sleep(1) end
   return queue:stats() and queue:close()

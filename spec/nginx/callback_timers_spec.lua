@@ -57,11 +57,12 @@ describe("in nginx", function()
   } do
     it("a following table with " .. options .. " renews its timer in a backlog", function()
       start()
-      assert.equal("100 true true", run([[
+      -- An update of up to 512 records uses one timer.
+      assert.equal("600 true true", run([[
         local topic = assert(store:topic("t", { cleanup_policy = "compact", partitions = 2 }))
         local state = assert(store:table("t", { follow = true, ]] .. options .. [[ }))
-        for i = 1, 100 do assert(topic:append(i, "v")) end
-        eventually(function() return state:count() == 100 and calls >= 100 end)
+        for i = 1, 600 do assert(topic:append(i, "v")) end
+        eventually(function() return state:count() == 600 and calls >= 600 end)
         return ("%d %s %s"):format(calls, timers >= 5, all_end())
       ]]))
       assert.equal("", nginx:errors())

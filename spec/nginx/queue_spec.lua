@@ -104,6 +104,65 @@ describe("a queue in nginx", function()
     assert.equal("", run "return values 'in.g.dead'")
   end)
 
+  it("fails a function at its time limit, and lets an operator run or cancel its task", function()
+    start [[assert(open { backoff_ms = "1h" }:work(function(task)
+      if task.attempt > 1 then return finish(task) end
+      eventually(function() return is_released end)
+      late = (late or "") .. select(3, finish(task)) .. " "
+    end, { time_limit_ms = 50 }))]]
+    assert.matches("^the function has not returned within time_limit_ms", run [[fill(2)
+      eventually(function() return #queue:tasks { state = "waiting" } == 2 end)
+      is_released = true
+      eventually(function() return late == "fenced fenced " end)
+      return queue:tasks()[1].error]])
+    assert.equal("2@2", run [[
+      assert(queue:cancel { offset = 0 }.waiting == 1 and queue:run { offset = 1 }.waiting == 1)
+      return drained()]])
+  end)
+
+  it("frees no further place once 64 overdue functions are running", function()
+    start [[fill(66)
+      started = 0
+      assert(open { attempts = 1 }:work(function()
+        started = started + 1
+        eventually(function() return is_released end)
+      end, { time_limit_ms = 1 }))]]
+    assert.equal("65 66", run [[
+      eventually(function() return queue:stats().dead_letters == 65 end)
+      ngx.sleep(0.1)
+      local before = started
+      is_released = true
+      eventually(is_drained)
+      return before .. " " .. started]])
+  end)
+
+  it("stays paused over a reload, and then runs each key's latest record", function()
+    start([[kv = assert(store:kv "kv")
+      queue = assert(store:queue("kv", { group = "h", latest = true }))
+      assert(queue:work(finish, { concurrency = 4 }))]], { workers = 2 })
+    local pid = run [[assert(queue:pause())
+      for i = 1, 9 do assert(kv:put(i % 3, i, { delay = { time = ngx.now() * 1000 + 20 } })) end
+      assert(kv:delete(0))
+      return ngx.worker.pid()]]
+    nginx:reload()
+    eventually(function() return has_exited(pid) end)
+    assert.equal("2 0", run "ngx.sleep(0.1) return #queue:tasks() .. ' ' .. out:latest()")
+    assert.equal("7@1 8@1", run [[assert(queue:resume())
+      eventually(function() return not queue:tasks()[1] end)
+      return values "out"]])
+  end)
+
+  it("commits the first run of a task that has outlasted its lease", function()
+    start [[fill(1)
+      assert(open {}:work(function(task)
+        assert(queue:extend(task, 0))
+        second = assert(queue:take())
+        assert(finish(task))
+      end))]]
+    assert.equal("1@1 fenced", run [[eventually(function() return out:latest() > 0 end)
+      return drained() .. " " .. select(3, finish(second))]])
+  end)
+
   it("gives each task an empty ngx.ctx", function()
     start [[fill(3)
       assert(open {}:work(function(task)

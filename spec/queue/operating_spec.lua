@@ -53,7 +53,7 @@ describe("operating a queue", function()
     assert.same({
       topic = "t", group = "g", workers = 1, backlog = 1, pending = 2, leased = 1, waiting = 1,
       delayed = 1, dead_letter_topics = { "t.g.dead" }, dead_letters = 1, dead_letters_total = 1,
-      expired = 0, lost = 0, resets = 0,
+      expired = 0, lost = 0, resets = 0, paused = false,
     }, stats)
     assert.matches("\ng +1 +1 +1 +1 +1 +2%dm[^\n]* 1\ng: 1 dead letter in t.g.dead\n",
       run "queue t")
@@ -66,6 +66,8 @@ describe("operating a queue", function()
     assert.matches("<h2>Queues</h2>", page)
     assert.matches("of t has 1 dead letter", page)
     assert.matches("of t has a record that is unfinished after 2", page)
+    run "queue t --pause"
+    assert.matches("of t is paused", run "report -o -")
     fails("has no queue of group 'h'", "queue t h")
     fails("no topic", "queue missing")
     assert(store:delete_topic "t.g.state")
@@ -82,7 +84,8 @@ describe("operating a queue", function()
     assert.matches("^0 dead letters", run "queue t g --retry-dead")
     pass(60000)
     local task = take(queue, 10)
-    assert.same({ "dead", 1, 0, { { "own", "1" } } },
+    local first = { "sediment.timestamp", ("%d"):format(support.contents(topic, 0)[1].timestamp) }
+    assert.same({ "dead", 1, 0, { { "own", "1" }, first } },
       { values(task), task.attempt, task.records[1].offset, task.records[1].headers })
     assert.same({ "", "delayed=1 dead_letters=2" }, { drain(other), counts(other) })
     assert.equal(0, queue:stats().dead_letters)
@@ -112,7 +115,7 @@ describe("operating a queue", function()
     local task = take(queue, 5)
     assert.is_true(values(task) == "other own" or values(task) == "own other")
     assert.equal("leased=1 expired=1", counts(queue))
-    assert.is_nil(task.records[1].headers or task.records[2].headers)
+    assert.same({ 1, 1 }, { #task.records[1].headers, #task.records[2].headers }) -- the timestamp
   end)
 
   it("counts only its own letters in a shared topic", function()

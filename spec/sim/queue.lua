@@ -68,6 +68,7 @@ local function drain(copy)
   assert(topic:roll "all" and topic:retain())
   -- A disk that reorders writes can tear a plain batch that was not durable.
   local own = assert(open_queue(copy, "skip"))
+  assert(own:resume())
   -- A cursor that is ahead of the recovered log would skip these.
   for p = 0, PARTITIONS - 1 do assert(topic:append("new" .. p, "", { partition = p })) end
   while true do
@@ -196,6 +197,22 @@ function steps.retry() finish(function(task) watched(queue.retry, queue, task) e
 
 function steps.reject() finish(function(task) watched(queue.reject, queue, task) end) end
 
+-- A cancelled record ends without a trace, as after a plain ack. The call is durable.
+function steps.cancel()
+  local listed = queue:tasks { state = random(2) == 1 and "ready" or "waiting" } or {}
+  local task = listed[1] and listed[random(#listed)]
+  if not task then return end
+  local record, which = records[task.key], { key = task.key }
+  record.acked = record.acked or "maybe"
+  if watched(queue.cancel, queue, which) and not has_failed then record.acked = "durable" end
+end
+
+function steps.run()
+  watched(queue.run, queue, { state = random(2) == 1 and "delayed" or "waiting" })
+end
+
+function steps.pause() watched(random(4) == 1 and queue.pause or queue.resume, queue) end
+
 function steps.expire() now = now + LEASE_MS end
 
 function steps.compact()
@@ -237,7 +254,7 @@ end
 
 local urn = {}
 for name, weight in ("append 12 take 14 ack 2 tx_ack 4 retry 3 reject 1 expire 3 compact 1 "
-  .. "retain 2 restart 1"):gmatch "(%S+) (%d+)" do
+  .. "retain 2 restart 1 cancel 1 run 1 pause 1"):gmatch "(%S+) (%d+)" do
   for _ = 1, tonumber(weight) do urn[#urn + 1] = name end
 end
 
