@@ -241,6 +241,7 @@ killed tables 45 "$luajit" "$lua54"
 killed counters 40 "$luajit" "$lua54"
 killed bank 60 "$lua54" "$luajit"
 killed queue 30 "$luajit" "$lua54"
+killed reminders 40 "$lua54" "$luajit"
 faults processes/table_steps '' table_steps '--every 11'
 faults sim/tiering '' tiering '--histories 4'
 faults sim/transactions '' transactions '--seed 4 --histories 3'

@@ -68,6 +68,15 @@ describe("a queue with latest", function()
     assert.same({ "a2 b2", "" }, { drain(queue), counts(queue) })
   end)
 
+  it("lets no superseded retry fill max_pending", function()
+    queue = open { max_pending = 2 }
+    put "a1 b1 c1"
+    for _ = 1, 2 do assert(queue:retry(take(queue), { delay = "1h" })) end
+    assert.equal("", drain(queue))
+    put "a2"
+    assert.same({ "c1 a2", "waiting=1" }, { drain(queue), counts(queue) })
+  end)
+
   it("runs a dead letter that is still the latest record", function()
     put "a1"
     assert(queue:reject(take(queue)))

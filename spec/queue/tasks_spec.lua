@@ -103,6 +103,15 @@ describe("a queue's tasks", function()
     assert.equal("c d f", drain(queue))
   end)
 
+  it("keep their age when they are set aside, and are due after the clock was ahead", function()
+    add "a b c"
+    pass(HOUR)
+    assert(queue:cancel { key = "c" })
+    assert.same({ HOUR, support.now - HOUR }, { queue:stats().oldest_ms, queue:tasks()[1].due })
+    pass(-HOUR)
+    assert.equal("a b", drain(queue))
+  end)
+
   it("are not changed if one is too far ahead", function()
     add "a"
     for _ = 1, 10001 do assert(topic:append(nil, "")) end

@@ -15,8 +15,10 @@ local function corrected_key(edit, key, text, granted_ms, before)
   local now, due = edit.now, assert(layout.due_of(key:sub(1, 1), key))
   if key:sub(1, 1) == layout.DELAYED then
     local record = layout.decode_task(text, edit.state.topic_name)[1]
-    local is_restarted = layout.first_times(key) ~= nil
-    return layout.restarted(key, is_restarted and granted_ms or record.timestamp, due, now)
+    if layout.first_times(key) then return layout.restarted(key, granted_ms, due, now) end
+    -- Only a record's own delay began at its append.
+    local start = due == layout.delay_of(record) and record.timestamp or math.min(granted_ms, due)
+    return layout.restarted(key, start, due, now)
   end
   if layout.is_explicit(key) then return layout.restarted(key, granted_ms, due, now) end
   local since = layout.task_head(text)

@@ -9,11 +9,31 @@ local MOST_ABANDONED = 64 -- Each may hold one of nginx's 256 timers.
 local OVERDUE = "the function has not returned within time_limit_ms (%d)"
 local EXHAUSTED = "%d functions are still running after time_limit_ms, so no more are replaced"
 
+-- Those of all queues, since the timers are the process's. A runner ends with its coroutine.
+local abandoned = setmetatable({}, { __mode = "k" })
+
+local function count_abandoned()
+  local count = 0
+  for runner in pairs(abandoned) do
+    if not runner.work.life.closed then count = count + 1 end
+  end
+  return count
+end
+
+--- Call when a runner ends. Returns whether it was abandoned, and so has no place to free.
+---@param runner table
+---@return boolean
+function time_limit.forget(runner)
+  local was_abandoned = abandoned[runner] ~= nil
+  abandoned[runner] = nil
+  return was_abandoned
+end
+
 local function fail(work, runner, end_runner)
   local task = runner.task
   work.limits[runner], work.tasks[task], task.lease.is_overdue = nil, nil, true
-  if work.abandoned < MOST_ABANDONED then
-    work.abandoned, runner.is_abandoned = work.abandoned + 1, true
+  if count_abandoned() < MOST_ABANDONED then
+    abandoned[runner] = true
     end_runner(runner)
   else
     work.state:warn(EXHAUSTED:format(MOST_ABANDONED))
