@@ -143,10 +143,23 @@ end
 
 -- The command
 
+-- The model knows maintenance only as a step, so a command that follows must not run any.
+local NO_MAINTENANCE = [[
+  local api = require "sediment.api.local"
+  local open = api.open
+  function api.open(path, options)
+    options.background = false
+    return open(path, options)
+  end]]
+
 --- Starts `sediment`. With `crash`, it is killed after that many function calls, or gets `signal`.
 function World:start_command(arguments, crash, signal)
   local hook = "require 'lifecycle.crash'.after_open(%d, '%s')"
   local words = crash and { "-e", hook:format(crash, signal or "KILL") } or {}
+  if arguments[#arguments] == "--follow" then
+    words[#words + 1] = "-e"
+    words[#words + 1] = NO_MAINTENANCE
+  end
   words[#words + 1] = self:executable()
   for _, word in ipairs(arguments) do words[#words + 1] = word end
   local process = self:start(words)

@@ -26,7 +26,7 @@ local window_order = require "sediment.job.window.order"
 
 local runner = { RESTART = committer.RESTART }
 
-local catch = errors.catch
+local catch, jit = errors.catch, rawget(_G, "jit")
 local call_hook, note_change, commit = schedule.call_hook, schedule.note_change, schedule.commit
 
 local SLICE_MS = 200 -- the longest wait before the host is asked whether to stop
@@ -145,6 +145,7 @@ local function call_init(run)
   local output = run.output
   -- As a crash would, this ends the consumers and locks of the last run. A scheduler cannot wait.
   local must_collect = run.recovers_at and not run.host.pace
+  if must_collect and jit then jit.flush() end -- Compiled code can refer to the last script.
   if must_collect then collectgarbage() end
   if not run.script.key then call_hook(run, "init", run.script_store) end
   if must_collect then collectgarbage() end -- A script that is not fresh has replaced them now.
