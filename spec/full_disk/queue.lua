@@ -67,6 +67,8 @@ for _ = 1, 100 do assert(queue:reject(assert(queue:take()))) end
 
 -- An ack is so small that it may always fit into the last block of a file.
 fill()
+local backlog = counts()
+assert(select(3, queue:cancel { key = COUNT }) == "disk_full" and counts() == backlog)
 for _, name in ipairs { "take", "retry", "run", "ack" } do
   local failures, successes = 0, 0
   local function has_work()

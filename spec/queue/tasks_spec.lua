@@ -188,6 +188,18 @@ describe("a queue's tasks", function()
     assert.equal("", counts(queue))
   end)
 
+  it("keep the delay of a job's put through an expire in the same commit", function()
+    assert(store:topic("in", {}):append("a", "a") and topic:alter { cleanup_policy = "compact" })
+    local job = assert(store:job {
+      group = "j", topics = { "in" }, tables = { t = {} },
+      on_record = function(r, db)
+        assert(db.t:put(r.key, r.value, { delay = "1h" }) and db.t:expire(r.key, "1d"))
+      end,
+    })
+    assert(job:wait() and job:close())
+    assert.equal("a:delayed", listed(queue))
+  end)
+
   it("are finished by the first run of work that commits, but not by a task of take", function()
     add "a"
     local first, second = take(queue), nil

@@ -3,14 +3,17 @@ local Edit = require "sediment.queue.state.edit"
 local Search = require "sediment.queue.tasks.search"
 local backlog = require "sediment.queue.take.backlog"
 local clock = require "sediment.queue.state.clock"
+local core = require "sediment.core"
 local disk = require "sediment.queue.state.disk"
 local errors = require "sediment.base.errors"
 local group = require "sediment.queue.group"
 local layout = require "sediment.queue.state.layout"
 local old_expiries = require "sediment.queue.take.old_expiries"
+local record_size = require "sediment.topic.record_size"
 local redelivery = require "sediment.queue.dead_letters.redelivery"
 local remote = require "sediment.local.remote"
 local repairs = require "sediment.queue.repairs"
+local transient = require "sediment.base.transient"
 
 local change = {}
 
@@ -20,6 +23,7 @@ local MOST_ASIDE = 10000
 local MOST_BYTES, ENTRY_BYTES = 8 * 1024 * 1024, 200 -- of one transaction
 local PATIENCE = 5 -- conflicts, after which each further one halves the transaction
 local TOO_FAR = "%s-%d@%d is more than %d offsets ahead of the workers; nothing was changed"
+local NO_ROOM = "the disk has no room to set the earlier records aside; nothing was changed"
 
 -- ---- the backlog ----
 
@@ -29,6 +33,19 @@ local function set_aside(edit, reader, claim)
   backlog.take(edit, claim, reader)
   if claim.message then errors.fail(claim.code, "%s", claim.message) end
   group.commit_in(edit)
+end
+
+-- Workers need room to move and compact the copies, and could not continue without it.
+local function check_room(state, ends)
+  local bytes = 0
+  for p, to in pairs(ends) do
+    Search.new(state, { partition = p }):in_backlog(function(record)
+      bytes = bytes + record_size(record.key, record.value, record.headers) + ENTRY_BYTES
+      return record.offset + 1 >= to
+    end)
+  end
+  if bytes == 0 or 4 * bytes < core.disk_room(state.store) then return end
+  errors.fail("disk_full", transient.note(NO_ROOM))
 end
 
 -- Moves the backlog up to the last match into the state. That changes no task, or their order.
@@ -41,6 +58,7 @@ local function reach(state, options, which)
     end
     ends[p] = record.offset + 1
   end)
+  check_room(state, ends)
   for p, to in pairs(ends) do
     local claim, reader = { options = options, max = 1, aside_to = to }, state.readers[p + 1]
     repeat

@@ -139,6 +139,8 @@ local function resolve(change, tbl, key, own, instant)
   retention.note_life(tbl, (new_deadline or math.huge) - now)
   headers = is_renewal and renewed(own, headers, value)
   if headers then options = check.copy_with(options or NONE, "headers", headers) end
+  local delay = is_renewal and own and own.options and own.options.delay -- not a header yet
+  if delay then options = check.copy_with(options or NONE, "delay", delay) end
   return true, value, deadlines.fix(options, new_deadline), offset, p, deadline
 end
 
