@@ -120,12 +120,13 @@ describe("a queue in nginx", function()
       return drained()]])
   end)
 
-  it("frees no further place once 64 overdue functions are running", function()
+  it("frees no further place while 64 overdue functions are running", function()
     start [[fill(66)
       started = 0
       assert(open { attempts = 1 }:work(function()
         started = started + 1
-        eventually(function() return is_released end)
+        local is_first = started == 1
+        eventually(function() return is_released and is_first or started == 66 end)
       end, { time_limit_ms = 1 }))]]
     assert.equal("65 66", run [[
       eventually(function() return queue:stats().dead_letters == 65 end)

@@ -22,7 +22,8 @@ local must = errors.must
 local MOST_ASIDE = 10000
 local MOST_BYTES, ENTRY_BYTES = 8 * 1024 * 1024, 200 -- of one transaction
 local PATIENCE = 5 -- conflicts, after which each further one halves the transaction
-local TOO_FAR = "%s-%d@%d is more than %d offsets ahead of the workers; nothing was changed"
+local TOO_FAR = "%s-%d@%d is more than %d offsets ahead of the workers, so nothing was changed; "
+  .. "the states waiting, leased and dead do not include the backlog"
 local NO_ROOM = "the disk has no room to set the earlier records aside; nothing was changed"
 
 -- ---- the backlog ----

@@ -35,7 +35,7 @@ function listing.find(state, which)
   local function add_entry(record, name, key)
     local attempts, kind = layout.attempts_of(key)
     local message = name == "waiting" and error_of(state, key, kind) or nil
-    local due = layout.due_of(key:sub(1, 1), key)
+    local due = assert(layout.due_of(key:sub(1, 1), key))
     if name == "ready" then due = math.min(due, layout.ready_ms(record, search.now)) end
     return add(record, name, attempts, due, message)
   end

@@ -122,7 +122,8 @@ local function in_partition(self, reader, visit)
     if code == "offset_out_of_range" and must(topic:earliest(p)) > from then
       from = must(topic:earliest(p))
     else
-      if not must(record, message, code) then return false end
+      record = must(record, message, code)
+      if not record then return false end
       local name = (layout.delay_of(record) or 0) > self.now and "delayed" or "ready"
       local is_task = not expired.is_marked(record.value, record.headers)
       if is_task and self:matches(record, name) and visit(record, name) then return true end

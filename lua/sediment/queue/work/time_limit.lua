@@ -25,19 +25,24 @@ end
 ---@return boolean
 function time_limit.forget(runner)
   local was_abandoned = abandoned[runner] ~= nil
-  abandoned[runner] = nil
+  abandoned[runner], runner.work.overdue[runner] = nil, nil
   return was_abandoned
 end
 
-local function fail(work, runner, end_runner)
+local function free_places(work, end_runner)
+  for runner in pairs(work.overdue) do
+    if count_abandoned() >= MOST_ABANDONED then
+      return work.state:warn(EXHAUSTED:format(MOST_ABANDONED))
+    end
+    abandoned[runner], work.overdue[runner] = true, nil
+    end_runner(runner)
+  end
+end
+
+local function fail(work, runner)
   local task = runner.task
   work.limits[runner], work.tasks[task], task.lease.is_overdue = nil, nil, true
-  if count_abandoned() < MOST_ABANDONED then
-    abandoned[runner] = true
-    end_runner(runner)
-  else
-    work.state:warn(EXHAUSTED:format(MOST_ABANDONED))
-  end
+  work.overdue[runner] = true
   if task.lease.is_finished then return end
   -- If this fails, the lease expires.
   attempt.write_outcome(work, task, false, OVERDUE:format(work.time_limit_ms))
@@ -59,9 +64,10 @@ function time_limit.enforce(work, end_runner)
   if not work.time_limit_ms then return math.huge end
   local runner, left_ms = earliest(work)
   while left_ms <= 0 and not work:is_over() do
-    fail(work, runner, end_runner)
+    fail(work, runner)
     runner, left_ms = earliest(work)
   end
+  free_places(work, end_runner)
   if work.runners == 0 then return math.huge end
   return math.min(left_ms, work.time_limit_ms) -- A runner may start another task meanwhile.
 end
