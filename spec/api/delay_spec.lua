@@ -36,7 +36,7 @@ describe("the option delay", function()
 
   it("rejects other values, as core.duration_ms does", function()
     local topic = support.topic {}
-    for _, bad in ipairs { -1, -0.5, 0 / 0, math.huge, 2 ^ 60, "-1", "soon", "", true, {} } do
+    for _, bad in ipairs { -1, -0.5, 0 / 0, math.huge, 2 ^ 60, "-1", "soon", "", true } do
       local ms, problem = core.duration_ms(bad)
       assert.is_nil(ms)
       for _, raised in ipairs {
@@ -54,13 +54,16 @@ describe("the option delay", function()
     assert.is_nil((core.duration_ms(nil)))
   end)
 
-  it("is not an option of a table", function()
+  it("is an option of a table's put, but not of its delete", function()
     local _, store = commands.begin()
     assert(store:topic("view", { cleanup_policy = "compact" }))
     for _, shared in ipairs { false, true } do
       local state = assert(store:table("view", { shared = shared }))
       assert.matches("unknown option 'delay'",
-        support.raised(state.put, state, "k", "v", { delay = 1 }))
+        support.raised(state.delete, state, "k", { delay = 1 }))
+      local offset = assert(state:put("k", "v", { delay = { time = 1800000000000 } }))
+      assert.same({ { "sediment.due", "1800000000000" } },
+        support.contents(store:topic "view", 0)[offset + 1].headers)
     end
   end)
 

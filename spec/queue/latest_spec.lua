@@ -77,6 +77,16 @@ describe("a queue with latest", function()
     assert.same({ "c1 a2", "waiting=1" }, { drain(queue), counts(queue) })
   end)
 
+  it("retains a waiting batch until all its records are superseded", function()
+    queue = open { max_pending = 1 }
+    put "a1 b1"
+    assert(queue:retry(take(queue, 2), { delay = "1h" }))
+    put "a2"
+    assert.same({ "", "b1:waiting a2:ready" }, { drain(queue), listed(queue) })
+    put "b2"
+    assert.equal("a2 b2", drain(queue))
+  end)
+
   it("runs a dead letter that is still the latest record", function()
     put "a1"
     assert(queue:reject(take(queue)))

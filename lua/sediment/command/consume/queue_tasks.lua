@@ -14,6 +14,10 @@ local queue_tasks = {}
 
 local HEADINGS = { "key", "partition", "offset", "state", "attempt", "due", "error" }
 local DONE = { run = "due now", cancel = "cancelled", pause = "paused", resume = "resumed" }
+local NOT_FOUND = {
+  run = "no task was run; none matches, or it is running, has expired or is superseded",
+  cancel = "no task matches",
+}
 local MISPLACED = "only --tasks, --run and --cancel take --key, --partition, --offset and --state"
 
 ---@param command table
@@ -59,7 +63,7 @@ local function change_tasks(state, given, which, method)
     if counts[name] > 0 then parts[#parts + 1] = text.grouped(counts[name]) .. " " .. name end
   end
   if given.json then json.print(counts) end
-  if not parts[1] then errors.fail("not_found", "found no task to %s", method) end
+  if not parts[1] then errors.fail("not_found", NOT_FOUND[method]) end
   if not given.json then print(DONE[method] .. ": " .. table.concat(parts, ", ")) end
 end
 

@@ -15,9 +15,9 @@ local function corrected_key(edit, key, text, granted_ms, before)
   local now, due = edit.now, assert(layout.due_of(key:sub(1, 1), key))
   if key:sub(1, 1) == layout.DELAYED then
     local record = layout.decode_task(text, edit.state.topic_name)[1]
-    if layout.first_times(key) then return layout.restarted(key, granted_ms, due, now) end
     -- Only a record's own delay began at its append.
-    local start = due == layout.delay_of(record) and record.timestamp or math.min(granted_ms, due)
+    local is_own = due == layout.delay_of(record) and not layout.first_times(key)
+    local start = is_own and record.timestamp or math.min(granted_ms, due)
     return layout.restarted(key, start, due, now)
   end
   if layout.is_explicit(key) then return layout.restarted(key, granted_ms, due, now) end
