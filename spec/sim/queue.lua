@@ -108,6 +108,8 @@ local function check_crash(crashed, lost_power)
   assert(stats.lost == 0 or lost_power or has_lost_power, "the queue reports a loss")
 end
 
+local check = check_crash
+
 -- Makes one call with crashes and failures, and returns its results. Record them only afterwards.
 local function watched(f, ...)
   sim.watch(disk, injects and queue and calls_per_failure or 0)
@@ -117,7 +119,7 @@ local function watched(f, ...)
   assert(done or not message or code == "fenced" or has_failed, message)
   for crashed, lost_power in sim.next_crash do
     local kind = lost_power and "power_failures" or "kills"
-    local ok, failure = xpcall(check_crash, debug.traceback, crashed, lost_power)
+    local ok, failure = xpcall(check, debug.traceback, crashed, lost_power)
     if not ok then error(("among the %s: %s"):format(kind, failure), 0) end
     counts[kind] = counts[kind] + 1
     free(crashed)
@@ -268,6 +270,32 @@ for _ = 1, STEPS do
 end
 store:close()
 store, queue, tasks = nil, nil, nil
+free(disk)
+
+-- ---- the option latest ----
+
+-- If a power failure loses a move or a deletion, the durable record that it superseded must run.
+function check(crashed)
+  now = now + DAY
+  local copy = assert(open_store(crashed))
+  local own, kv = assert(open_queue(copy, "skip")), assert(copy:kv "t")
+  local task = assert(own:resume()) and own:take()
+  assert((task and task.records[1].value) == kv:get "k", "the table's value is not the task")
+  assert(copy:close())
+  now = now - DAY
+end
+
+disk = sim.new()
+store = assert(open_store(disk))
+do
+  local kv, own = assert(store:kv "t"), assert(store:queue("t", { group = "g", latest = true }))
+  assert(kv:put("k", "durable", { delay = 1000, sync = true }) and not own:take() and own:resume())
+  assert(seed % 2 == 0 and kv:delete "k" or kv:put("k", "moved", { delay = 2000 }))
+  watched(own.take, own)
+  watched(own.pause, own)
+end
+store:close()
+store = nil
 free(disk)
 print(("seed %d: %d power failures, %d kills, %d failed calls, %d failed takes"):format(seed,
   counts.power_failures, counts.kills, counts.failed_calls, counts.failed_takes))

@@ -45,7 +45,10 @@ local function check_room(state, ends)
       return record.offset + 1 >= to
     end)
   end
-  if bytes == 0 or 4 * bytes < core.disk_room(state.store) then return end
+  if bytes == 0 then return end
+  local clean, closed, active = core.measure_topic(state.table.topic)
+  bytes = bytes + must(clean, closed, active) + closed + active
+  if 4 * bytes < core.disk_room(state.store) then return end
   errors.fail("disk_full", transient.note(NO_ROOM))
 end
 
