@@ -87,6 +87,20 @@ describe("a queue with latest", function()
     assert.equal("a2 b2", drain(queue))
   end)
 
+  it("lets a slow run finish a retry only if that is not superseded", function()
+    local codes = {}
+    put "a1 b1"
+    assert(queue:work(function(task)
+      assert(queue:extend(task, 0) and queue:retry(take(queue), { delay = "1h" }))
+      if task.records[1].value == "b1" then
+        put "b2"
+        assert.equal("b2", drain(queue))
+      end
+      codes[#codes + 1] = select(3, store:transaction(function(tx) tx:ack(task) end)) or "done"
+    end, { timeout_ms = 0 }))
+    assert.same({ "done", "fenced" }, codes)
+  end)
+
   it("runs a dead letter that is still the latest record", function()
     put "a1"
     assert(queue:reject(take(queue)))
