@@ -42,7 +42,7 @@ typedef struct place {
 } place;
 
 typedef struct shape {
-  bool is_array, is_proxy, has_pairs, ignores_members;
+  bool is_array, is_proxy, ignores_members;
   double length;
 } shape;
 
@@ -182,15 +182,27 @@ static bool push_metamethod(lua_State *L, int table, const char *name) {
   return lua_toboolean(L, -1);
 }
 
+/* Pushes what getmetatable returns, and returns false if there is none. */
+static bool push_metatable(lua_State *L, int table) {
+  if (!lua_getmetatable(L, table)) return false;
+  if (luaL_getmetafield(L, table, "__metatable")) lua_remove(L, -2);
+  return true;
+}
+
+static bool has_pairs(lua_State *L, int table) {
+  if (!push_metatable(L, table)) return false;
+  bool found = lua_istable(L, -1) && push_metamethod(L, table, "__pairs");
+  lua_settop(L, table);
+  return found;
+}
+
 static void read_metatable(writer *w, int table, shape *s) {
   lua_State *L = w->L;
-  if (!lua_getmetatable(L, table)) return;
-  if (luaL_getmetafield(L, table, "__metatable")) lua_remove(L, -2);
+  if (!push_metatable(L, table)) return;
   if (lua_istable(L, -1)) {
     bool is_array_mt = is_meta(L, "array_mt");
     s->ignores_members = is_array_mt && !w->options.is_strict;
     s->is_array = is_array_mt || is_meta(L, "empty_array_mt") || is_meta(L, "array_meta");
-    s->has_pairs = push_metamethod(L, table, "__pairs");
     s->is_proxy = w->options.has_array_mt && push_metamethod(L, table, "__len");
   }
   if (s->is_proxy) {
@@ -290,7 +302,7 @@ static void write_table(writer *w) {
   if (s.is_array) {
     write_items(w, &inside, &s);
   } else {
-    if (w->options.is_strict && s.has_pairs) fail(L, PROXY);
+    if (w->options.is_strict && has_pairs(L, table)) fail(L, PROXY);
     write_members(w, &inside);
   }
   w->depth--;
