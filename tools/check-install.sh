@@ -95,13 +95,15 @@ check_command() {
 }
 
 check_docs() {
-    for page in $(grep -rhoE 'docs/[a-z-]+\.md' "$root/csrc" "$root/lua" | sort -u); do
+    for page in $(grep -rhoE 'docs/[a-z/-]+\.md' "$root/csrc" "$root/lua" | sort -u); do
         [ -n "$(find "$prefix" -path "*/$page")" ] || fail "$page is not installed"
     done
     [ "$method" != make ] || return 0
     manual=$(dirname "$(find "$prefix" -path '*/docs/api.md')")
     grep -q '(api.md)' "$manual/README.md" || fail 'the manual has no index'
-    ! grep -F '](../' "$manual"/*.md || fail 'the manual links to files that are not installed'
+    if grep -F '](../' "$manual"/*.md || grep -F '](../../' "$manual"/api/*.md; then
+        fail 'the manual links to files that are not installed'
+    fi
 }
 
 # The workers write to their store while they exit. The master removes its pid file after that.

@@ -45,8 +45,8 @@ sh tools/install-files.sh -C lua "$LUADIR" $files
 [ "$1" = sediment ] || exit 0
 install -D -m 755 bin/sediment "$BINDIR/sediment"
 sed -i "s|SEDIMENT_LUA:-[^}]*|SEDIMENT_LUA:-$lua|" "$BINDIR/sediment"
-mkdir -p "$DOCDIR"
-"$lua" tools/rock-manual.lua "$DOCDIR" docs/*
+mkdir -p "$DOCDIR/api"
+"$lua" tools/rock-manual.lua "$DOCDIR" docs/*.* docs/api/*
 for codec in gzip snappy lz4 zstd; do
     [ -e "$out/codecs/found-$codec" ] ||
         echo "notice: built without the $codec codec; docs/install.md lists its package"

@@ -20,11 +20,12 @@ local function write(name, text)
 end
 
 for i = 2, #arg do
-  local text = read(arg[i])
-  if arg[i]:find "%.md$" then
-    text = text:gsub("%[([^%[%]]*)%]%(%.%./([^)#]*)[^)]*%)", "%1 (`%2` in the source)")
+  local text, name = read(arg[i]), arg[i]:match "^docs/(.*)"
+  if name:find "%.md$" then
+    local root = name:find "/" and "%.%./%.%./" or "%.%./"
+    text = text:gsub("%[([^%[%]]*)%]%(" .. root .. "([^)#]*)[^)]*%)", "%1 (`%2` in the source)")
   end
-  write(arg[i]:match "[^/]*$", text)
+  write(name, text)
 end
 
 local index = read("README.md"):match "\n## Documentation\n(.-|\n)\n[^#|]"

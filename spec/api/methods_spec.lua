@@ -39,11 +39,11 @@ describe("the method table", function()
   end
 
   it("has every method of the C module, and each is documented", function()
-    local manual = disk.read(scripts.root .. "/docs/api.md")
+    local manual = require("manual").reference()
     for kind, names in pairs(declared) do
       for name in pairs(require("sediment.core")[kind] or {}) do assert(names[name], name) end
       for name in pairs(names) do
-        assert(manual:find(("\n### %s:%s\n"):format(kind, name), 1, true), kind .. ":" .. name)
+        assert(manual:find(("\n## %s:%s\n"):format(kind, name), 1, true), kind .. ":" .. name)
       end
     end
   end)

@@ -35,10 +35,15 @@ describe("the manual's examples", function()
     return words(output)
   end
 
-  for _, name in ipairs {
+  local names = {
     "api", "configs", "consumers", "kafka-cluster", "migration", "upgrading", "tiered-storage",
     "mirroring", "cluster-reference",
-  } do
+  }
+  for _, page in ipairs(disk.list("docs/api", ".md")) do
+    names[#names + 1] = "api/" .. page:match "(.*)%.md"
+  end
+
+  for _, name in ipairs(names) do
     for _, block in ipairs(manual.blocks("docs/" .. name .. ".md", "lua")) do
       it(name .. ".md: " .. block.heading, function()
         local expected = {}

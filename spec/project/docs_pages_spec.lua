@@ -27,7 +27,7 @@ describe("the manual", function()
   end)
 
   it("has every page that the code mentions", function()
-    local paths = scripts.shell "grep -rhoE 'docs/[a-z-]+\\.md' bin csrc examples lua | sort -u"
+    local paths = scripts.shell "grep -rhoE 'docs/[a-z/-]+\\.md' bin csrc examples lua | sort -u"
     for path in paths:gmatch "[^\n]+" do assert.is_true(disk.exists(path), path) end
   end)
 
@@ -37,8 +37,15 @@ describe("the manual", function()
     end
   end)
 
+  it("lists every page of the Lua API in its index", function()
+    for _, name in ipairs(disk.list("docs/api", ".md")) do
+      assert.truthy(manual.read("docs/api.md"):find("(api/" .. name .. ") |", 1, true), name)
+    end
+  end)
+
   it("wraps prose at 100 columns", function()
-    for page in scripts.shell("ls *.md csrc/*/*.md docs/*.md lua/*/*/*.md"):gmatch "[^\n]+" do
+    local pages = scripts.shell "ls *.md csrc/*/*.md docs/*.md docs/api/*.md lua/*/*/*.md"
+    for page in pages:gmatch "[^\n]+" do
       for line in manual.prose(page):gmatch "[^\n]+" do
         local columns = #line:gsub("[\128-\191]", "")
         assert.is_true(columns <= 100 or line:sub(1, 1) == "|", page .. ": " .. line)

@@ -363,7 +363,7 @@ end)
 describe("the commands for LuaRocks", function()
   it("name a rockspec that is there", function()
     local count = 0
-    for rest in scripts.shell("cat README.md docs/*.md"):gmatch "luarocks [^`\n]-make ([^`\n]*)" do
+    for rest in scripts.shell("cat README.md docs/*.md docs/api/*.md"):gmatch "luarocks [^`\n]-make ([^`\n]*)" do
       count = count + 1
       assert.is_true(disk.exists(scripts.root .. "/" .. tostring(rest:match "%S+%.rockspec")), rest)
     end

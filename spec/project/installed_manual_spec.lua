@@ -15,18 +15,30 @@ it("a rock's manual has an index of every page", function()
   assert.same(pages, listed)
 end)
 
-it("the installed manual has no dead link", function()
-  local prefix, quote = scripts.directory(), scripts.quote
-  finally(function() scripts.remove(prefix) end)
-  local make = "MAKEFLAGS= make -s -C %s install-manual DESTDIR= PREFIX=%s 2>&1 && echo done"
-  assert.matches("done\n$", scripts.shell(make:format(quote(scripts.root), quote(prefix))))
+local function check_links(directory)
   local links = 0
-  for page in scripts.shell("find " .. quote(prefix) .. " -name '*.md'"):gmatch "[^\n]+" do
+  for page in scripts.shell("find " .. scripts.quote(directory) .. " -name '*.md'"):gmatch "[^\n]+" do
     for target in disk.read(page):gsub("```.-```", ""):gmatch "%]%(([^)#: ]+)[)#]" do
       assert(io.open(page:match "^.*/" .. target)):close()
       links = links + 1
     end
   end
   assert.is_true(links > 100)
+end
+
+it("a rock's manual has no dead link", function()
+  local directory = scripts.directory()
+  finally(function() scripts.remove(directory) end)
+  local command = 'd=%s; mkdir "$d/api" && %s tools/rock-manual.lua "$d" docs/*.* docs/api/*'
+  scripts.shell(command:format(scripts.quote(directory), disk.lua()))
+  check_links(directory)
+end)
+
+it("the installed manual has no dead link", function()
+  local prefix, quote = scripts.directory(), scripts.quote
+  finally(function() scripts.remove(prefix) end)
+  local make = "MAKEFLAGS= make -s -C %s install-manual DESTDIR= PREFIX=%s 2>&1 && echo done"
+  assert.matches("done\n$", scripts.shell(make:format(quote(scripts.root), quote(prefix))))
+  check_links(prefix)
   assert.truthy(disk.exists(prefix .. "/share/doc/sediment/examples/nginx/login.lua"))
 end)

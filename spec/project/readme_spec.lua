@@ -1,12 +1,13 @@
--- The README's program, as pasted, prints what the README says; docs/api.md lists every method and code.
+-- The README's program, as pasted, prints what the README says; docs/api/ lists every method and code.
 local sediment = require "sediment"
 local support = require "support"
 local disk = require "disk"
+local manual = require "manual"
 local scripts = require "scripts"
 
 describe("README.md", function()
   local text = disk.read(scripts.root .. "/README.md")
-  local api = disk.read(scripts.root .. "/docs/api.md")
+  local api = manual.reference()
   local program, output = text:match "```lua\n(.-)```%s*```\n(.-)```"
 
   after_each(support.cleanup)
@@ -26,7 +27,7 @@ describe("README.md", function()
     disk.write(directory .. "/program.lua", program)
     scripts.run(directory, "program.lua")
     scripts.shell("cp -r '" .. directory .. "/app-store/users-0' '" .. directory .. "/prices-0'")
-    disk.write(directory .. "/partition.lua", require("manual").blocks("docs/migration.md", "lua")[1].code)
+    disk.write(directory .. "/partition.lua", manual.blocks("docs/migration.md", "lua")[1].code)
     local said, status = scripts.run(directory, "partition.lua")
     scripts.remove(directory)
     assert.equal('0\tu1\tAna\n1\tu2\tBo\n2\tu2\tnil\n', said)
@@ -55,7 +56,7 @@ describe("README.md", function()
   -- The headings "object:method" and "object.function".
   local function listed(object)
     local names = {}
-    for name in api:gmatch("\n### " .. object .. "[:.]([%w_]+)\n") do names[name] = true end
+    for name in api:gmatch("\n## " .. object .. "[:.]([%w_]+)\n") do names[name] = true end
     return names
   end
 
@@ -83,7 +84,7 @@ describe("README.md", function()
     local codes = { aborted = true, conflict = true, script = true, stale = true } -- Lua only.
     for name in disk.read(scripts.root .. "/csrc/base/err.h"):gmatch 'X%([%u_]+, %-%d+, "([%l_]+)"%)' do codes[name] = true end
     codes.misuse, codes.no_memory = nil, nil
-    local section = api:match "\n## Error codes\n(.*)"
+    local section = manual.read "docs/api/errors.md"
     for line in section:gmatch "\n| (`[^|]+) |" do
       for code in line:gmatch "`([%l_]+)`" do
         assert.is_true(codes[code], code)

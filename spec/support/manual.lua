@@ -14,6 +14,9 @@ function manual.pages()
   return pages
 end
 
+--- Returns the text of all pages of the Lua API.
+function manual.reference() return scripts.shell "cat docs/api/*.md" end
+
 --- Returns a page's code blocks in one language, each as { heading =, code = }.
 function manual.blocks(page, language)
   local blocks, heading = {}, nil

@@ -1,5 +1,5 @@
--- Converts the logical types of Kafka Connect and Debezium within JSON text, as docs/api.md
--- lists them.
+-- Converts the logical types of Kafka Connect and Debezium within JSON text, as
+-- docs/api/row-mirror.md lists them.
 local core = require "sediment.core"
 local text = require "sediment.changelog.text"
 

@@ -215,7 +215,7 @@ local function close(self)
   end
 end
 
---- Returns a class with `wait`, `run`, `stats` and `close`, as docs/api.md describes them.
+--- Returns a class with `wait`, `run`, `stats` and `close`, as in docs/api/job.md.
 ---@param kind "mirror"|"job"
 ---@return table
 function service.class(kind)

@@ -1,5 +1,5 @@
 ---@meta
--- Annotations of topic:explain and topic:erase; see docs/api.md. Nothing requires this file.
+-- Annotations of topic:explain and topic:erase (docs/api/topic.md). Nothing requires this file.
 -- luacheck: ignore 212
 
 ---@class sediment.explain_options

@@ -127,7 +127,7 @@ class Generator:
 
 
 def as_json(v):
-    """A value of fastavro in the form that docs/api.md describes."""
+    """A value of fastavro in the form that docs/api/schema-registry.md describes."""
     if isinstance(v, dict):
         return {name: as_json(item) for name, item in v.items()}
     if isinstance(v, list):
