@@ -35,15 +35,15 @@ describe("the manual's examples", function()
     return words(output)
   end
 
-  local names = {
+  local checked = {
     "api", "configs", "consumers", "kafka-cluster", "migration", "upgrading", "tiered-storage",
     "mirroring", "cluster-reference",
   }
   for _, page in ipairs(disk.list("docs/api", ".md")) do
-    names[#names + 1] = "api/" .. page:match "(.*)%.md"
+    checked[#checked + 1] = "api/" .. page:match "(.*)%.md"
   end
 
-  for _, name in ipairs(names) do
+  for _, name in ipairs(checked) do
     for _, block in ipairs(manual.blocks("docs/" .. name .. ".md", "lua")) do
       it(name .. ".md: " .. block.heading, function()
         local expected = {}

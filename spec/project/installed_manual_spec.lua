@@ -17,7 +17,8 @@ end)
 
 local function check_links(directory)
   local links = 0
-  for page in scripts.shell("find " .. scripts.quote(directory) .. " -name '*.md'"):gmatch "[^\n]+" do
+  local pages = scripts.shell("find " .. scripts.quote(directory) .. " -name '*.md'")
+  for page in pages:gmatch "[^\n]+" do
     for target in disk.read(page):gsub("```.-```", ""):gmatch "%]%(([^)#: ]+)[)#]" do
       assert(io.open(page:match "^.*/" .. target)):close()
       links = links + 1
