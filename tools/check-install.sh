@@ -116,6 +116,7 @@ stop_nginx() {
 
 # The tutorial's lua5.4 becomes this interpreter. Only a rock for LuaJIT can serve its nginx.
 check_tutorial() (
+    chmod -R a+rX "$work" # The tutorial runs as other users.
     mkdir tutorial && cd tutorial
     runner=$(command -v "${LUA54:-lua5.4}") until=--until-nginx
     ln -s "$(command -v "$lua")" lua5.4

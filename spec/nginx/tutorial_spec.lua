@@ -1,42 +1,32 @@
--- Follows docs/tutorial.md block by block, and compares what its commands print.
+-- Follows docs/tutorial.md with a copy of this tree that every user can read.
 local disk = require "disk"
-local manual = require "manual"
 local scripts = require "scripts"
 local server = require "nginx.server"
-local support = require "support"
+
+local FOLLOW = [[
+exec 2>&1; set -e; tree=%s lua=$(command -v %s) kind=%s
+for path in bin lua build/luajit/sediment/core.so build/$kind/sediment/core.so; do
+  cp -Rp --parents $path "$tree"
+done
+printf '#!/bin/sh\nLUA_CPATH="%%s;;" exec %%s "$@"\n' "$tree/build/$kind/?.so" "$lua" \
+  > "$tree/bin/lua5.4"
+chmod -R a+rX "$tree"; chmod a+x "$tree/bin/lua5.4"
+root=$PWD nginx=$(sh tools/find-nginx.sh)
+mkdir "$tree/tutorial"; cd "$tree/tutorial"
+export PATH="$tree/bin:$PATH" SEDIMENT_LUA="$lua" LUA_INIT=
+export LUA_PATH="$tree/lua/?.lua;$tree/lua/?/init.lua;;" LUA_CPATH="$tree/build/luajit/?.so;;"
+"$lua" "$root/tools/debian/tutorial.lua" "$root/docs/tutorial.md" \
+  "$(echo "$nginx" | head -n 1)" "$(echo "$nginx" | tail -n +2)"
+]]
 
 describe("the tutorial", function()
   if server.missing then return it("runs", function() pending(server.missing) end) end
-  local nginx
-  after_each(function()
-    if nginx then nginx:stop() end
-    support.cleanup()
-  end)
 
   it("prints what it shows", function()
-    local directory, sessions = support.foreign(), 0
-    local prelude = ("set -e; cd '%s'; PATH='%s/bin':$PATH\n"):format(directory, scripts.root)
-    for kind, body in manual.read("docs/tutorial.md"):gmatch "```(%l+)(\n.-)```" do
-      if kind == "lua" then
-        disk.write(directory .. body:match "%-%- (%S+)", body)
-      elseif kind == "nginx" then
-        local init, rest = body:gsub("/path/to/", directory):match "(init_by_lua_block %b{})(.*)"
-        nginx = server.start { http = init, server = rest:match "location / %b{}" }
-        prelude = prelude .. "curl() { command curl --unix-socket " .. nginx.socket .. ' "$@"; }\n'
-      else
-        local script = prelude
-        local shown = body:gsub("\n%$ ([^\n]+)", function(command)
-          script = script .. command:gsub("^lua5%.4", disk.lua()) .. "\n"
-          if command:find "^export" then prelude = prelude .. command .. "\n" end
-          return ""
-        end)
-        local printed = scripts.shell(("(%s) 2> '%serrors'"):format(script, directory))
-        local errors = disk.read(directory .. "errors")
-        assert.equal(shown:sub(2), printed, errors)
-        assert.is_nil(errors:find "warning", errors)
-        sessions = sessions + 1
-      end
-    end
-    assert.same({ 6, "" }, { sessions, nginx:errors() })
+    local directory = scripts.directory()
+    finally(function() scripts.remove(directory) end)
+    local kind = rawget(_G, "jit") and "luajit" or _VERSION:match "%d%.%d"
+    assert.equal("33 commands of the tutorial printed what it shows\n",
+      scripts.shell(FOLLOW:format(scripts.quote(directory), disk.lua(), kind)))
   end)
 end)

@@ -94,5 +94,6 @@ else
     sh "$root/tools/debian/build.sh" "$work/debs" --reuse
 fi
 cp -R "$root/lua" "$root/docs/tutorial.md" "$root/tools/debian/tutorial.lua" "$work"
+chmod 755 "$work" # The tutorial runs as other users.
 cd "$work"
 unshare --mount --pid --mount-proc --fork --kill-child sh "$root/tools/debian/check.sh" --isolated
