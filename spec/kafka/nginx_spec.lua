@@ -541,7 +541,7 @@ describe("resty.sediment over a cluster", function()
     for call in ([[poll poll{timeout_ms=} commit committed position seek pause resume assignment lag consumer:records{follow=true}
                    commit(nil,{sync=true}) consumer:close snapshot
                    take take{timeout_ms=} ack retry reject extend queue:stats work
-                   queue:close]]):gmatch "%S+" do OF_NONE[call] = true end
+                   queue:tasks queue:run queue:cancel queue:pause queue:resume queue:close]]):gmatch "%S+" do OF_NONE[call] = true end
     local OF_TABLES = { update = true, put = true, ["put{sync=true}"] = true, ["table:wait"] = true, ["table:wait(0)"] = true, get = true,
                         ["watcher:poll"] = true, ["watcher:poll(0)"] = true }
 
@@ -563,7 +563,7 @@ describe("resty.sediment over a cluster", function()
         if message ~= "" then assert.matches(reason, message) end
         count = count + 1
       end
-      assert.equal(12 * 90, count)
+      assert.equal(12 * 95, count)
     end)
   end)
 

@@ -162,14 +162,17 @@ end
 
 -- ---- for the library's own transactions ----
 
---- Updates the table as a first read does, but depends on none of its keys.
+--- Updates the table as a first read does, but depends on none of its keys. The empty range makes
+--- the journal cover the table, so that no power failure keeps the commit without what it has seen.
 ---@param self table
 ---@param tbl table
 ---@return any, any, string?
 function reads.depend_on_table(self, tbl)
   if self.tables[tbl] == tbl.topic then return true end
   reads.stop_reading_only(self)
-  return reads.start(self, self:enlist("get", tbl))
+  local done, message, code = reads.start(self, self:enlist("get", tbl))
+  if not done then return nil, message, code end
+  return self.buffer:read_range(tbl.topic, "", "")
 end
 
 ---@param self table
