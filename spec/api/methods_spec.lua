@@ -16,7 +16,7 @@ end
 local function run(text)
   local file = support.foreign() .. "script.lua"
   disk.write(file, text)
-  return (scripts.shell(("%s %s 2>&1"):format(os.getenv "SEDIMENT_LUA" or "lua5.4", file)))
+  return (scripts.shell(("%s %s 2>&1"):format(disk.lua(), file)))
 end
 
 describe("the method table", function()

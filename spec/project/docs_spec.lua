@@ -261,6 +261,14 @@ describe("docs/testing.md", function()
     return count
   end
 
+  it("has a spec that passes", function()
+    local file = support.foreign() .. "sessions_spec.lua"
+    finally(support.cleanup)
+    disk.write(file, require("manual").blocks("docs/testing.md", "lua")[1].code)
+    local printed = scripts.shell(("busted --lua=%s %s 2>&1"):format(disk.lua(), file))
+    assert.matches("1 success / 0 failures / 0 errors", printed, 1, true)
+  end)
+
   it("has each of the 55 numbers once, in order", function()
     for i, row in ipairs(rows()) do assert.equal(tostring(i), row[1]) end
     assert.equal(55, #rows())
