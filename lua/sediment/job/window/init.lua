@@ -1,5 +1,5 @@
 -- store:window: assigns records to windows by their timestamps. `add` only moves the watermark;
--- set.lua closes the windows between records, so that a failure there is not the record's.
+-- closing.lua closes the windows between records, so that a failure there is not the record's.
 local check = require "sediment.base.check"
 local input = require "sediment.job.window.input"
 local to_key = require("sediment.table.class").to_key
