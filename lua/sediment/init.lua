@@ -26,7 +26,8 @@ local INTERFACE = 7
 if core.interface ~= INTERFACE then
   error(("sediment: the Lua files need interface %d, the C module %s has interface %d"):format(
           INTERFACE, tostring(core._VERSION), core.interface or 1) ..
-        ": they come from different installations (a running nginx keeps the old C module until a full restart)")
+        ": they come from different installations (a running nginx keeps its C module, so upgrade"
+        .. " it with USR2 or restart it; see docs/upgrading.md)")
 end
 
 local lazy = require "sediment.base.lazy"

@@ -6,7 +6,7 @@
 local core = require "sediment.core"
 local encoding = require "resty.sediment.dict.encoding"
 local expired = require "sediment.metadata.expired"
-local incr_expire = require "sediment.table.rules.incr_expire"
+local incr_start = require "sediment.table.rules.incr_start"
 local room = require "resty.sediment.dict.room"
 local storage = require "resty.sediment.dict.storage"
 local table_write = require "sediment.table.write"
@@ -111,7 +111,7 @@ function operations.incr(handle, key, step, init, ms)
   modify(handle, key, function(text, _, now)
     local kind, expires, flags, payload = live(text, now)
     local value = kind and kind == "n" and encoding.to_value(kind, payload) --[[@as number]]
-    local old, deadline = incr_expire.start(value, expires, init, ms > 0 and ms or nil, now)
+    local old, deadline = incr_start(value, expires, init, ms > 0 and ms or nil, now)
     sum, problem = nil, kind and "not a number" or "not found"
     if not old then return nil end
     local _, digits = encoding.to_payload(old + step * 1.0) -- Lua's integers would wrap.

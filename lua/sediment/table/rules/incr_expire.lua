@@ -5,6 +5,7 @@ local access = require "sediment.table.rules.access"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
+local incr_start = require "sediment.table.rules.incr_start"
 local shown_key = require "sediment.table.values.shown_key"
 local usage = require "sediment.base.usage"
 
@@ -70,21 +71,6 @@ end
 
 incr_expire.sum = sum_of
 
---- Returns what incr adds to, and the deadline of the sum. Only the call that creates the key sets
---- its deadline.
----@param live number|false|nil the key's value; false if that is no number, nil if it has none
----@param deadline? integer of that value
----@param init? number
----@param ms? number
----@param now integer
----@return number|false|nil start, number? deadline
-local function start_of(live, deadline, init, ms, now)
-  if live ~= nil then return live, deadline end
-  return init, ms and now + ms
-end
-
-incr_expire.start = start_of
-
 ---@param modify sediment.table.modify
 ---@param writer any
 ---@param tbl table
@@ -101,7 +87,7 @@ function incr_expire.incr(modify, writer, tbl, key, step, init, ms, sync)
     usage.raise(("incr: the values of the format %s are not numbers"):format(format.name))
   end
   local function decide(text, deadline, now)
-    old, deadline = start_of(text and stored_number(format, text), deadline, init, ms, now)
+    old, deadline = incr_start(text and stored_number(format, text), deadline, init, ms, now)
     sum = old and sum_of(old, step)
     if not sum then return nil end
     if format then return (format.encode(sum)), deadline end
