@@ -127,10 +127,12 @@ end
 function server:reload() self.pids = replace(self, self.count, "HUP") end
 
 --- Another master with workers of its own takes the place of this one; returns when this one is gone.
-function server:upgrade()
+--- Both serve while `meanwhile` runs.
+function server:upgrade(meanwhile)
   local old = self:master()
   self:signal "USR2"
   self.pids = self:started(self.count)
+  if meanwhile then meanwhile() end
   self:signal("QUIT", old)
   local gone = "timeout 20 sh -c 'while [ -e \"%s/nginx.pid.oldbin\" ]; do sleep 0.01; done'"
   assert(disk.run(gone:format(self.folder)) == 0, "the old master stays")

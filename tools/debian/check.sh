@@ -1,5 +1,6 @@
 #!/bin/sh
-# Installs the Debian packages, runs the tutorial with them, and removes them.
+# Installs the Debian packages over those of the last release while nginx serves requests. Then
+# installs them alone, runs the tutorial with them, and removes them.
 #     tools/debian/check.sh [DIR]
 # Without DIR, it first packs the modules in build/. It works on overlays of /etc, /usr and /var in
 # namespaces of its own. So no other process sees the packages, and even a kill leaves nothing.
@@ -38,12 +39,16 @@ isolate() {
             -o "lowerdir=/$top,upperdir=$PWD/layers/$top,workdir=$PWD/layers/$top.work" ||
             skip 'needs the right to mount an overlay'
     done
-    mount -t tmpfs tmpfs "$root"
 }
 
 # The only trigger is man-db's, which is slow. Minimal images tell dpkg to leave out manuals.
 run_dpkg() { dpkg --no-triggers --force-unsafe-io --path-include='*' "$@"; }
 install_packages() { run_dpkg --install $(printf 'debs/%s_*.deb ' "$@"); }
+
+check_upgrade() {
+    ISOLATED_DEBS=$PWD/debs sh "$root/tools/run-spec.sh" lua5.4 spec/compat/live_upgrade_spec.lua
+    run_dpkg --purge $all
+}
 
 on_each_lua() { for lua in lua5.3 lua5.4 luajit; do in_clean_shell "$lua -e '$1'"; done; }
 
@@ -74,6 +79,8 @@ check_optional() {
 # The end of this first process of the namespace also ends nginx.
 if [ "${1:-}" = --isolated ]; then
     isolate
+    check_upgrade
+    mount -t tmpfs tmpfs "$root"
     install_packages $base
     check_base
     install_packages $optional sediment-doc

@@ -1,0 +1,189 @@
+-- Upgrades a loaded nginx from the last release to this tree and back, as docs/upgrading.md says.
+-- It installs with `make install`. tools/debian/check.sh, which has a private /usr, instead names
+-- this tree's packages in ISOLATED_DEBS.
+local disk = require "disk"
+local releases = require "releases"
+local scripts = require "scripts"
+local sediment = require "sediment"
+local server = require "nginx.server"
+local support = require "support"
+
+local DEBS = os.getenv "ISOLATED_DEBS"
+local WORKERS, TIMEOUT_SECONDS = 4, 120
+local WINDOW, GRACE = 100, 500 -- in requests; see served_application.lua
+
+local function shell(command, ...)
+  local script = "(unset MAKEFLAGS MAKELEVEL; %s) 2>&1 && printf ok"
+  local output = scripts.shell(script:format(command:format(...)))
+  return assert(output:match "^(.-)\n?ok$", output)
+end
+
+local function await(what, is_reached)
+  local deadline = os.time() + TIMEOUT_SECONDS
+  while not is_reached() do
+    assert(os.time() < deadline, "timed out: " .. what)
+    disk.run "sleep 0.05"
+  end
+end
+
+-- Each returns the directories of the modules, and the commands that install the two releases.
+local function with_make(old, directory)
+  local make = "make -s -C '%s' install LUA=luajit PREFIX='" .. directory .. "prefix' %s"
+  return {
+    share = directory .. "prefix/share", lib = directory .. "prefix/lib",
+    old = make:format(old, "CFLAGS=-O0 HAS_KAFKA="), new = make:format(scripts.root, ""),
+  }
+end
+
+local function with_packages(old)
+  local copy = DEBS .. "/last"
+  if not disk.exists(copy) then
+    shell("cp -a '%s' '%s' && git archive %s LICENSE '*.md' docs examples | tar -x -C '%s'",
+      old, copy, releases.LAST, copy)
+    shell("cd '%s' && CFLAGS=-O0 sh tools/debian/build.sh debs --reuse", copy)
+  end
+  local dpkg = "cd '%s' && dpkg --no-triggers --force-unsafe-io -i lua-sediment*.deb sediment_*.deb"
+  return {
+    share = "/usr/share", lib = "/usr/lib/" .. shell "dpkg-architecture -qDEB_HOST_MULTIARCH",
+    old = dpkg:format(copy .. "/debs"), new = dpkg:format(DEBS),
+  }
+end
+
+local function assert_each_once(what, values, count)
+  table.sort(values)
+  for n = 1, math.max(count, #values) do assert.equal(n, values[n], what) end
+  assert.equal(count, #values, what)
+end
+
+local function keys_of(topic)
+  local keys = {}
+  for _, key in topic:records() do keys[#keys + 1] = tonumber(key) end
+  return keys
+end
+
+describe("a server under load, installed by " .. (DEBS and "dpkg" or "make"), function()
+  if server.missing then return it("is upgraded", function() pending(server.missing) end) end
+  local old = releases.build(releases.LAST)
+  if not old then return pending("needs " .. releases.LAST .. " in the git history") end
+  local directory, installation, nginx, finish, store, target
+
+  local function start(http)
+    directory = support.foreign()
+    installation = (DEBS and with_packages or with_make)(old, directory)
+    shell("%s", installation.old)
+    local first_ms = (os.time() - 86400) * 1000
+    nginx = server.start {
+      workers = WORKERS, environment = "env -u LUA_PATH -u LUA_CPATH -u LUA_INIT", http = http,
+      share = installation.share, lib = installation.lib, root = scripts.root,
+      lua = [[lua_package_cpath "%(lib)/lua/5.1/?.so;;";
+        lua_package_path "%(share)/lua/5.1/?.lua;%(share)/lua/5.1/?/init.lua;%(root)/spec/?.lua;;";]],
+      init_worker = ("require('compat.served_application').start(%q, %d)"):format(directory,
+        first_ms),
+      server = "location / { content_by_lua_block { require('compat.served_application').serve() } }",
+    }
+    store = assert(sediment.open(directory .. "store", { readonly = true }))
+    target = assert(sediment.open(directory .. "target", { readonly = true }))
+    finish = nginx:load("/?", 16)
+  end
+
+  -- Requests, the queue, the job and the mirror must all advance.
+  local function await_progress()
+    for _, its in ipairs { { store, "events" }, { store, "done" }, { store, "windows" },
+      { target, "events" } } do
+      local topic
+      await(its[2], function()
+        topic = its[1]:topic(its[2])
+        return topic
+      end)
+      local goal = topic:latest() + (its[2] == "windows" and 2 or 2 * WINDOW)
+      await(its[2] .. "\n" .. nginx:errors(), function() return topic:latest() >= goal end)
+    end
+  end
+
+  local function check_responses(bodies, count)
+    local ids, counts, quotas, versions, last = {}, {}, {}, {}, nil
+    for line in bodies:gmatch "[^\n]+" do
+      local id, kv_count, quota, version = line:match "^(%d+) (%d+) (%d+) (%S+)$"
+      assert(id, line .. "\n" .. nginx:errors())
+      local n = #ids + 1
+      ids[n], counts[n], quotas[n] = tonumber(id), tonumber(kv_count), tonumber(quota)
+      versions[version], last = true, version
+    end
+    assert_each_once("responses", ids, count)
+    assert_each_once("the kv's counts", counts, count)
+    assert_each_once("the dict's counts", quotas, count)
+    local first = bodies:match "(%S+)\n"
+    assert.not_equal(sediment._VERSION, first)
+    assert.same({ { [first] = true, [sediment._VERSION] = true }, first }, { versions, last })
+  end
+
+  local function check_store(count)
+    local windows, done, mirrored = store:topic "windows", store:topic "done", target:topic "events"
+    local closed = math.floor((count - 1 - GRACE) / WINDOW)
+    await("the backlog", function()
+      return done:latest() >= count and mirrored:latest() >= count and windows:latest() >= closed
+    end)
+    nginx:stop()
+    assert.same(keys_of(store:topic "events"), keys_of(mirrored))
+    assert_each_once("records", keys_of(mirrored), count)
+    assert_each_once("tasks", keys_of(done), count)
+    assert.equal(closed, windows:latest())
+    for offset, start_ms, sum in windows:records() do
+      assert.same({ offset * WINDOW, WINDOW }, { tonumber(start_ms), tonumber(sum) })
+    end
+    local users = assert(support.open(directory .. "store"):kv("users", { format = "json" }))
+    for id = 1, count do assert.same({ name = "user " .. id }, users:get(tostring(id))) end
+  end
+
+  local function upgrade_and_return(replace_workers)
+    await_progress()
+    for _, release in ipairs { "new", "old" } do
+      shell("%s", installation[release])
+      await_progress()
+      replace_workers()
+      await_progress()
+    end
+    local bodies, count, failures = finish()
+    finish = nil
+    assert.equal("", failures)
+    check_responses(bodies, count)
+    check_store(count)
+  end
+
+  after_each(function()
+    if finish then finish() end
+    if nginx then nginx:stop() end
+    if store then assert(store:close() and target:close()) end
+    finish, nginx, store, target = nil, nil, nil, nil
+    support.cleanup()
+  end)
+
+  it("goes to this release and back by USR2, and rejects a reload", function()
+    start "init_by_lua_block { require 'resty.sediment' }"
+    local rejected = 0
+    upgrade_and_return(function()
+      rejected = rejected + 1
+      nginx:signal "HUP"
+      await("the rejection", function()
+        return select(2, nginx:errors():gsub("init_by_lua error", "")) == rejected
+      end)
+      -- The old master's new worker finds the other release's files.
+      nginx:kill_worker(1, "QUIT")
+      await_progress()
+      nginx:upgrade(await_progress)
+    end)
+    assert.equal("", (nginx:errors():gsub("[^\n]*init_by_lua error[^\n]*C module[^\n]*\n?", "")))
+  end)
+
+  it("goes to this release and back by reloads, if only the workers load Sediment", function()
+    start()
+    upgrade_and_return(function()
+      local replaced = nginx.pids
+      nginx:reload()
+      for _, pid in ipairs(replaced) do
+        await("an old worker's exit", function() return not disk.exists("/proc/" .. pid) end)
+      end
+    end)
+    assert.equal("", nginx:errors())
+  end)
+end)
