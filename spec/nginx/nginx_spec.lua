@@ -172,7 +172,7 @@ describe("resty.sediment", function()
     local init_worker, http = conf:match "init_worker_by_lua_block {\n(.-)\n  }\n(.*)\n}\n$"
     nginx = server.start {
       init_worker = init_worker:gsub("/var/lib/app/log", path),
-      http = http:gsub("listen 8080", "listen unix:%%(folder)/8080"),
+      http = conf:match "init_by_lua_block %b{}" .. http:gsub("listen 8080", "listen unix:%%(folder)/8080"),
     }
     nginx.socket = nginx.folder .. "/8080"
     assert.equal("hello\n", nginx:get "/")
