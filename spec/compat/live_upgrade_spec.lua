@@ -74,12 +74,12 @@ describe("a server under load, installed by " .. (DEBS and "dpkg" or "make"), fu
     local first_ms = (os.time() - 86400) * 1000
     nginx = server.start {
       workers = WORKERS, environment = "env -u LUA_PATH -u LUA_CPATH -u LUA_INIT", http = http,
-      share = installation.share, lib = installation.lib, root = scripts.root,
-      lua = [[lua_package_cpath "%(lib)/lua/5.1/?.so;;";
-        lua_package_path "%(share)/lua/5.1/?.lua;%(share)/lua/5.1/?/init.lua;%(root)/spec/?.lua;;";]],
-      init_worker = ("require('compat.served_application').start(%q, %d)"):format(directory,
-        first_ms),
-      server = "location / { content_by_lua_block { require('compat.served_application').serve() } }",
+      share = installation.share .. "/lua/5.1", lib = installation.lib .. "/lua/5.1",
+      specs = scripts.root .. "/spec/compat",
+      lua = [[lua_package_path "%(share)/?.lua;%(share)/?/init.lua;%(specs)/?.lua;;";
+        lua_package_cpath "%(lib)/?.so;;";]],
+      init_worker = ("require('served_application').start(%q, %d)"):format(directory, first_ms),
+      server = "location / { content_by_lua_block { require('served_application').serve() } }",
     }
     store = assert(sediment.open(directory .. "store", { readonly = true }))
     target = assert(sediment.open(directory .. "target", { readonly = true }))

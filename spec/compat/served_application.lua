@@ -1,4 +1,5 @@
 -- What live_upgrade_spec.lua runs in nginx. It uses only features of the last release.
+-- luacheck: read globals ngx
 local dict = require "resty.sediment.dict"
 local sediment = require "resty.sediment"
 
