@@ -1,5 +1,5 @@
--- What it costs a request of nginx that a record of it is kept: by Sediment, and by what else people use, beside the same handler that
--- keeps none. All ways in turn, another one first in each round; medians, and medians of the ratios within a round.
+-- The cost of logging each request in nginx, relative to the same response without logging and
+-- without Lua. The methods alternate. Prints medians, and medians of the ratios within a round.
 --     nginx.lua [SECONDS [ROUNDS [DIR]]]
 --
 -- Requests per second and latency are wrk's, which runs beside nginx. The processor time of the workers, all their threads counted, is the
@@ -83,15 +83,12 @@ local function wrk(way, seconds)
   return tonumber(responses), tonumber(took), tonumber(median), tonumber(late)
 end
 
--- Requests of a way since nginx had had `before`.
-local function requests_since(before, way) return (requests() - before) / (way.requests or 1) end
-
 -- Some ways keep the last records a while after wrk has gone.
 local function check_kept(way, before)
   if not way.kept then return end
   local wanted, kept
   for _ = 1, WAIT do
-    wanted, kept = requests_since(before, way), way.kept(folder) - (way.had or 0)
+    wanted, kept = requests() - before, way.kept(folder) - (way.had or 0)
     if kept == wanted then
       way.had = (way.had or 0) + kept
       return
@@ -104,7 +101,7 @@ end
 local function turn(way, seconds)
   local before, cpu_before = requests(), cpu()
   local responses, took, median, late = wrk(way, seconds)
-  local used, had = cpu() - cpu_before, requests_since(before, way)
+  local used, had = cpu() - cpu_before, requests() - before
   assert(had >= responses and had <= responses + CONNECTIONS, ("wrk counts %s responses, nginx %s requests"):format(responses, had))
   check_kept(way, before)
   return { rate = responses / took, median = median, late = late, cpu = used / had }
@@ -119,24 +116,21 @@ local function median_of(rounds, f)
   return values[math.ceil(#values / 2)]
 end
 
-local function show_way(way, none, handler)
+local function show_way(way, none)
   local function column(f) return median_of(way.turns, f) end
-  print(("%-36s %10.0f %8.3f %8.3f %8.0f %8.0f %8.2f %8.2f"):format(way.name,
+  print(("%-36s %10.0f %8.3f %8.0f %8.0f %8.2f %8.2f"):format(way.name,
     column(function(t) return t.rate end),
     column(function(t, i) return t.rate / none[i].rate end),
-    column(function(t, i) return t.rate / handler[i].rate end),
     column(function(t) return t.median end),
     column(function(t) return t.late end),
     column(function(t) return t.cpu end),
-    column(function(t, i) return t.cpu - handler[i].cpu end)))
+    column(function(t, i) return t.cpu / none[i].cpu end)))
 end
 
--- "of it" and "more": beside the same handler that keeps nothing.
 local function show(list)
-  local turns = {}
-  for _, way in ipairs(list) do turns[way.path] = way.turns end
-  print(("%-36s %10s %8s %8s %8s %8s %8s %8s"):format("kept", "requests/s", "of none", "of it", "50% us", "99% us", "CPU us", "more"))
-  for _, way in ipairs(list) do show_way(way, turns.none, turns[way.handler]) end
+  print(("%-36s %10s %8s %8s %8s %8s %8s")
+    :format("logging", "requests/s", "of none", "50% us", "99% us", "CPU us", "of none"))
+  for _, way in ipairs(list) do show_way(way, list[1].turns) end
 end
 
 -- ------------------------------------------------------------------------------------------------------------------------------- running
