@@ -1,6 +1,6 @@
 -- CPU time to take and acknowledge messages of 100 bytes, with that of any server and of all
 -- threads. Rounds alternate, and each runs in new processes.
---     luajit bench/queue/init.lua [ROUNDS]
+--     luajit bench/queue/init.lua [ROUNDS [peers]]
 local sediment = require "sediment"
 local systems = require "queue.systems"
 
@@ -34,7 +34,7 @@ end
 local cases = {}
 
 function cases.alone(directory, system, count, max)
-  local queue = systems[system](directory)
+  local queue = systems[system](directory, true)
   fill(queue, count)
   local us, total = drain(queue, max)
   queue.close()
@@ -141,7 +141,7 @@ local function contest(case, own_count, count, max)
   }
   if case == "alone" and has "redis-server" then
     runs[#runs + 1] = { "Redis streams", case, "redis", count, max }
-    runs[#runs + 1] = { "Redis, no log, pipelined acks", case, "redis_fastest", count, max }
+    runs[#runs + 1] = { "Redis streams, no log", case, "redis_fastest", count, max }
   end
   if case == "alone" and max == 1 and has "beanstalkd" then
     runs[#runs + 1] = { "beanstalkd", case, "beanstalkd", count, max }
@@ -149,10 +149,11 @@ local function contest(case, own_count, count, max)
   return runs
 end
 
-compare("One worker", contest("alone", 200000, 15000, 1))
-compare("Four workers", contest("together", 200000, 15000, 1))
+compare("One worker", contest("alone", 200000, 30000, 1))
+compare("Four workers", contest("together", 200000, 30000, 1))
 compare("100 records per task", contest("alone", 1000000, 50000, 100))
-for _, kind in ipairs(arg[2] and {} or { "backlog", "delayed", "retries" }) do
+if arg[2] then return end
+for _, kind in ipairs { "backlog", "delayed", "retries" } do
   compare("Beside other records: " .. kind, {
     { "A thousand", "beside", kind, 1000 }, { "A million", "beside", kind, 1000000 },
   })

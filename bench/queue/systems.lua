@@ -37,7 +37,7 @@ int sqlite3_exec(void *db, const char *sql, void *callback, void *argument, char
 int sqlite3_prepare_v2(void *db, const char *sql, int size, void **statement, const char **tail);
 int sqlite3_bind_blob(void *statement, int i, const char *bytes, int size, void *destructor);
 int sqlite3_bind_int64(void *statement, int i, int64_t value);
-int sqlite3_column_int(void *statement, int i);
+double sqlite3_column_double(void *statement, int i);
 const char *sqlite3_column_blob(void *statement, int i);
 int sqlite3_column_bytes(void *statement, int i);
 int sqlite3_step(void *statement);
@@ -47,28 +47,31 @@ int sqlite3_finalize(void *statement);
 
 local READWRITE_CREATE_NOMUTEX, ROW, DONE = 0x8006, 100, 101
 local SETUP = [[
-PRAGMA journal_mode = WAL; PRAGMA synchronous = %s; PRAGMA cache_size = -65536;
-PRAGMA mmap_size = 1073741824; PRAGMA temp_store = MEMORY;
-CREATE TABLE IF NOT EXISTS tasks (id INTEGER PRIMARY KEY, due INTEGER, attempts INTEGER, body BLOB);
-CREATE INDEX IF NOT EXISTS tasks_due ON tasks (due);]]
+PRAGMA locking_mode = %s; PRAGMA journal_mode = WAL; PRAGMA synchronous = %s;
+PRAGMA cache_size = -65536; PRAGMA mmap_size = 1073741824; PRAGMA temp_store = MEMORY;
+PRAGMA wal_autocheckpoint = 10000;
+CREATE TABLE IF NOT EXISTS tasks (due, id, attempts, body, PRIMARY KEY (due, id)) WITHOUT ROWID;]]
 local STATEMENTS = {
-  begin = "BEGIN IMMEDIATE", commit = "COMMIT", put = "INSERT INTO tasks VALUES (NULL, ?, 0, ?)",
-  find = "SELECT id, attempts, body FROM tasks WHERE due <= ? ORDER BY due LIMIT ?",
-  lease = "UPDATE tasks SET due = ?, attempts = attempts + 1 WHERE id = ?",
-  ack = "DELETE FROM tasks WHERE id = ? AND attempts = ?",
+  begin = "BEGIN IMMEDIATE", commit = "COMMIT", put = "INSERT INTO tasks VALUES (?, ?, 0, ?)",
+  find = "SELECT due, id, body FROM tasks WHERE due <= ? ORDER BY due LIMIT ?",
+  lease = "UPDATE tasks SET due = ?3, attempts = attempts + 1 WHERE due = ?1 AND id = ?2",
+  ack = "DELETE FROM tasks WHERE due = ? AND id = ?",
 }
 
+--- One transaction acknowledges a task and leases the next.
 ---@param directory string
+---@param alone? boolean no other process opens the database
 ---@param synchronous? string with NORMAL, only checkpoints sync
 ---@return bench.queue
-function systems.sqlite(directory, synchronous)
+function systems.sqlite(directory, alone, synchronous)
   local ffi = require "ffi" ---@type any
   ffi.cdef(SQLITE_API)
   local C, out, sql = ffi.load "libsqlite3.so.0", ffi.new "void *[1]", {}
   assert(C.sqlite3_open_v2(directory .. "/db", out, READWRITE_CREATE_NOMUTEX, nil) == 0)
   local db = out[0]
   C.sqlite3_busy_timeout(db, 60000)
-  assert(C.sqlite3_exec(db, SETUP:format(synchronous or "OFF"), nil, nil, nil) == 0)
+  local setup = SETUP:format(alone and "EXCLUSIVE" or "NORMAL", synchronous or "OFF")
+  assert(C.sqlite3_exec(db, setup, nil, nil, nil) == 0)
   for name, text in pairs(STATEMENTS) do
     assert(C.sqlite3_prepare_v2(db, text, -1, out, nil) == 0)
     sql[name] = out[0]
@@ -82,29 +85,31 @@ function systems.sqlite(directory, synchronous)
     assert(C.sqlite3_step(statement) == DONE)
     C.sqlite3_reset(statement)
   end
-  local function take(max)
-    local tasks, now, find = {}, sediment.now(), sql.find
+  local tasks, deadline, last_id = {}, nil, 0
+  local function work(max)
+    local now, find = sediment.now(), sql.find
     run(sql.begin)
+    for _, task in ipairs(tasks) do run(sql.ack, deadline, task[2]) end
+    tasks, deadline = {}, now + LEASE_MS
     bind(find, now, max)
     while C.sqlite3_step(find) == ROW do
       local body = ffi.string(C.sqlite3_column_blob(find, 2), C.sqlite3_column_bytes(find, 2))
-      tasks[#tasks + 1] = { C.sqlite3_column_int(find, 0), C.sqlite3_column_int(find, 1) + 1, body }
+      local due, id = C.sqlite3_column_double(find, 0), C.sqlite3_column_double(find, 1)
+      tasks[#tasks + 1] = { due, id, body }
     end
     C.sqlite3_reset(find)
-    for _, task in ipairs(tasks) do run(sql.lease, now + LEASE_MS, task[1]) end
+    C.sqlite3_bind_int64(sql.lease, 3, deadline)
+    for _, task in ipairs(tasks) do run(sql.lease, task[1], task[2]) end
     run(sql.commit)
-    return tasks
+    return #tasks
   end
-  C.sqlite3_bind_blob(sql.put, 2, BODY, #BODY, nil)
+  C.sqlite3_bind_blob(sql.put, 3, BODY, #BODY, nil)
   return {
-    put = function() run(sql.put, sediment.now()) end,
-    work = function(max)
-      local tasks = take(max)
-      if max > 1 then run(sql.begin) end
-      for _, task in ipairs(tasks) do run(sql.ack, task[1], task[2]) end
-      if max > 1 then run(sql.commit) end
-      return #tasks
+    put = function()
+      last_id = last_id + 1
+      run(sql.put, sediment.now(), last_id)
     end,
+    work = work,
     close = function()
       for _, statement in pairs(sql) do C.sqlite3_finalize(statement) end
       C.sqlite3_close_v2(db)
@@ -112,7 +117,9 @@ function systems.sqlite(directory, synchronous)
   }
 end
 
-function systems.sqlite_normal(directory) return systems.sqlite(directory, "NORMAL") end
+function systems.sqlite_normal(directory, alone)
+  return systems.sqlite(directory, alone, "NORMAL")
+end
 
 -- Starts a server in the directory, where it must listen on the Unix socket "socket". Returns the
 -- connection, a function that sends a line, and the start of a bench.queue.
@@ -134,12 +141,12 @@ end
 local REDIS = "redis-server --port 0 --unixsocket socket --save '' --appendonly %s "
   .. "--appendfsync no --auto-aof-rewrite-percentage 0 --slowlog-log-slower-than -1"
 
---- By default, an acknowledgement that has returned survives a crash of the server.
+--- It sends each acknowledgement with the next take.
 ---@param directory string
----@param is_fastest? boolean it has no log, and sends each acknowledgement with the next take
+---@param has_no_log? boolean
 ---@return bench.queue
-function systems.redis(directory, is_fastest)
-  local client, send, queue = serve(directory, REDIS:format(is_fastest and "no" or "yes"))
+function systems.redis(directory, _, has_no_log)
+  local client, send, queue = serve(directory, REDIS:format(has_no_log and "no" or "yes"))
   local function receive()
     local kind, rest = assert(client:receive()):match "^(.)(.*)"
     assert(kind ~= "-", rest)
@@ -157,15 +164,13 @@ function systems.redis(directory, is_fastest)
     if unsent_ack then call(unsent_ack .. "\r\n" .. take) else send(take) end
     local ids, stream = {}, receive()[1]
     for i, entry in ipairs(stream and stream[2] or {}) do ids[i] = entry[1] end
-    local ack = ids[1] and "XACK work g " .. table.concat(ids, " ")
-    if ack and not is_fastest then call(ack) end
-    unsent_ack = is_fastest and ack
+    unsent_ack = ids[1] and "XACK work g " .. table.concat(ids, " ")
     return #ids
   end
   return queue
 end
 
-function systems.redis_fastest(directory) return systems.redis(directory, true) end
+function systems.redis_fastest(directory) return systems.redis(directory, true, true) end
 
 ---@param directory string
 ---@return bench.queue
