@@ -1,7 +1,7 @@
 -- Draws the table of bench/peers as an SVG, with one panel and one linear scale for each row.
 --     lua5.4 bench/chart.lua < docs/performance.md > docs/performance.svg
-local COLUMNS, PANEL_WIDTH, PANEL_HEIGHT, TOP, MARGIN = 2, 420, 167, 62, 20
-local LABEL_WIDTH, BAR_WIDTH, BAR_STEP = 142, 205, 21
+local COLUMNS, PANEL_WIDTH, PANEL_HEIGHT, TOP, MARGIN = 2, 420, 146, 62, 20
+local LABEL_WIDTH, BAR_WIDTH, BAR_STEP = 82, 265, 21
 
 ---@type string[][]
 local rows = {}

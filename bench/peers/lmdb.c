@@ -4,6 +4,7 @@
 
 static MDB_env *env;
 static MDB_dbi dbi;
+static MDB_txn *reading; /* renewed for each read */
 
 static void must(int rc) {
   if (rc != 0) bench_fail(mdb_strerror(rc));
@@ -18,10 +19,12 @@ static MDB_txn *begin(unsigned flags) {
 static void open_with(const char *dir, bool durable, unsigned flags) {
   must(mdb_env_create(&env));
   must(mdb_env_set_mapsize(env, (size_t)1 << 30));
-  must(mdb_env_open(env, dir, flags | (durable ? 0 : MDB_NOSYNC), 0644));
+  must(mdb_env_open(env, dir, flags | MDB_NOTLS | (durable ? 0 : MDB_NOSYNC), 0644));
   MDB_txn *txn = begin(0);
   must(mdb_dbi_open(txn, NULL, MDB_INTEGERKEY, &dbi));
   must(mdb_txn_commit(txn));
+  reading = begin(MDB_RDONLY);
+  mdb_txn_reset(reading);
 }
 
 static void open_store(const char *dir, bool durable) { open_with(dir, durable, 0); }
@@ -55,15 +58,18 @@ static uint64_t scan(void) {
 }
 
 static uint64_t get(uint32_t offset) {
-  MDB_txn *txn = begin(MDB_RDONLY);
+  must(mdb_txn_renew(reading));
   MDB_val key = {sizeof(size_t), &(size_t){offset}}, value;
-  must(mdb_get(txn, dbi, &key, &value));
+  must(mdb_get(reading, dbi, &key, &value));
   uint64_t byte = last_byte(value.mv_data, value.mv_size);
-  mdb_txn_abort(txn);
+  mdb_txn_reset(reading);
   return byte;
 }
 
-static void close_store(void) { mdb_env_close(env); }
+static void close_store(void) {
+  mdb_txn_abort(reading);
+  mdb_env_close(env);
+}
 
 const peer LMDB = {"LMDB", open_store, append, scan, get, close_store};
-const peer LMDB_WRITEMAP = {"LMDB, writable map", open_mapped, append, scan, get, close_store};
+const peer LMDB_WRITEMAP = {"LMDB", open_mapped, append, scan, get, close_store};

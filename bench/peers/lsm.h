@@ -1,4 +1,5 @@
-/* LevelDB and RocksDB have the same C API. The including file defines DB(name) for its prefix. */
+/* LevelDB and RocksDB have the same C API. The including file defines DB(name) for its prefix,
+** and new_options(). */
 #ifndef BENCH_PEERS_LSM_H
 #define BENCH_PEERS_LSM_H
 
@@ -10,8 +11,7 @@ static DB(readoptions_t) * reading;
 static DB(writebatch_t) * batch;
 static char *failure;
 
-static void open_store(const char *dir, bool durable) {
-  DB(options_t) *options = DB(options_create)();
+static void open_with(const char *dir, bool durable, DB(options_t) * options) {
   DB(options_set_create_if_missing)(options, 1);
   DB(options_set_compression)(options, DB(no_compression));
   db = DB(open)(options, dir, &failure);
@@ -21,6 +21,15 @@ static void open_store(const char *dir, bool durable) {
   DB(writeoptions_set_sync)(writing, durable);
   reading = DB(readoptions_create)();
   batch = DB(writebatch_create)();
+}
+
+static void open_store(const char *dir, bool durable) { open_with(dir, durable, new_options()); }
+
+/* This write buffer holds the whole workload, so that no table file is written. */
+static void open_large(const char *dir, bool durable) {
+  DB(options_t) *options = new_options();
+  DB(options_set_write_buffer_size)(options, 256 << 20);
+  open_with(dir, durable, options);
 }
 
 static void append(const workload *w, uint32_t first, uint32_t count) {

@@ -8,11 +8,13 @@
 
 #define DIR "build/bench/data/peer"
 
-enum { ROUNDS = 5, PEERS = 6, GETS = 10000 };
+enum { ROUNDS = 5, PEERS = 9, GETS = 10000 };
 enum { SINGLE, BATCHED, SINGLE_SYNCED, BATCHED_SYNCED, SCAN, GET, ROWS };
 
-static const peer *const peers[PEERS] = {&SEDIMENT, &LMDB,    &LMDB_WRITEMAP,
-                                         &LEVELDB,  &ROCKSDB, &SQLITE};
+/* Each other store runs with two settings, and a cell of the table has the better median. */
+static const peer *const peers[PEERS] = {&SEDIMENT,      &LMDB,          &LMDB_WRITEMAP,
+                                         &LEVELDB,       &LEVELDB_LARGE, &ROCKSDB,
+                                         &ROCKSDB_LARGE, &SQLITE,        &SQLITE_LARGE};
 
 static const struct {
   const char *name;
@@ -79,12 +81,16 @@ static void print_rate(double thousands) {
 int main(void) {
   if (workload_make(&w, "W1") < 0) bench_die("W1");
   printf("| Thousand records/s |");
-  for (int i = 0; i < PEERS; i++) printf(" %s |", peers[i]->name);
-  printf("\n|---|---|---|---|---|---|---|\n");
+  for (int i = 0; i < PEERS; i += 2) printf(" %s |", peers[i]->name);
+  printf("\n|---|---|---|---|---|---|\n");
   for (int row = 0; row < ROWS; row++) {
     for (int n = 0; row < SCAN && n < ROUNDS * PEERS; n++) measure(row, n % PEERS, n / PEERS);
     printf("| %s |", rows[row].name);
-    for (int i = 0; i < PEERS; i++) print_rate(bench_median(rates[row][i], ROUNDS) / 1000);
+    for (int i = 0; i < PEERS; i += 2) {
+      double a = bench_median(rates[row][i], ROUNDS);
+      double b = i > 0 ? bench_median(rates[row][i - 1], ROUNDS) : 0;
+      print_rate((a > b ? a : b) / 1000);
+    }
     printf("\n");
   }
   bench_remove(DIR);

@@ -22,7 +22,8 @@ typedef struct peer {
   void (*close)(void);
 } peer;
 
-extern const peer SEDIMENT, LMDB, LMDB_WRITEMAP, LEVELDB, ROCKSDB, SQLITE;
+extern const peer SEDIMENT, LMDB, LMDB_WRITEMAP, LEVELDB, LEVELDB_LARGE, ROCKSDB, ROCKSDB_LARGE,
+    SQLITE, SQLITE_LARGE;
 
 static inline size_t make_payload(const workload *w, uint32_t i, char out[PAYLOAD_MAX]) {
   memcpy(out, workload_key(w, i), KEY_BYTES);

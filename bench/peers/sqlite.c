@@ -12,16 +12,27 @@ static void must(int rc) {
 
 static void execute(const char *sql) { must(sqlite3_exec(db, sql, NULL, NULL, NULL)); }
 
-static void open_store(const char *dir, bool durable) {
+static void open_with(const char *dir, bool durable, const char *page_size) {
   char path[512];
   snprintf(path, sizeof path, "%s/db", dir);
   must(sqlite3_open_v2(path, &db, SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_NOMUTEX,
                        NULL));
+  execute(page_size);
+  execute("PRAGMA locking_mode = EXCLUSIVE; PRAGMA mmap_size = 1073741824");
+  execute("PRAGMA cache_size = -65536");
   execute("PRAGMA journal_mode = WAL; CREATE TABLE log (id INTEGER PRIMARY KEY, payload BLOB)");
   execute(durable ? "PRAGMA synchronous = FULL" : "PRAGMA synchronous = OFF");
   must(sqlite3_prepare_v2(db, "INSERT INTO log VALUES (?, ?)", -1, &insert, NULL));
   must(sqlite3_prepare_v2(db, "SELECT payload FROM log", -1, &select_all, NULL));
   must(sqlite3_prepare_v2(db, "SELECT payload FROM log WHERE id = ?", -1, &select_one, NULL));
+}
+
+static void open_small(const char *dir, bool durable) {
+  open_with(dir, durable, "PRAGMA page_size = 1024");
+}
+
+static void open_large(const char *dir, bool durable) {
+  open_with(dir, durable, "PRAGMA page_size = 16384");
 }
 
 static uint64_t run(sqlite3_stmt *statement) {
@@ -59,4 +70,5 @@ static void close_store(void) {
   must(sqlite3_close(db));
 }
 
-const peer SQLITE = {"SQLite", open_store, append, scan, get, close_store};
+const peer SQLITE = {"SQLite", open_small, append, scan, get, close_store};
+const peer SQLITE_LARGE = {"SQLite", open_large, append, scan, get, close_store};
