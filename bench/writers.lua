@@ -1,4 +1,4 @@
--- Processes that append to one partition, or put into one shared table of 10,000 keys: their total
+-- Processes that append to one partition, or put into one kv of 10,000 keys: their total
 -- rate against one process, and the latency of a call. The rounds alternate.
 --     luajit bench/writers.lua DIRECTORY
 local ffi = require "ffi"
@@ -20,8 +20,7 @@ end
 -- Prints the seconds from `start` to its last call, and two percentiles of a call.
 local function write(path, method, count, start)
   local store = assert(sediment.open(path))
-  local topic = assert(store:topic("t", { cleanup_policy = "compact" }))
-  local target = method == "put" and assert(store:table("t", { shared = true })) or topic
+  local target = assert(method == "put" and store:kv "t" or store:topic("t", {}))
   local call, keys, value, samples = target[method], {}, ("v"):rep(100), {}
   for i = 1, KEYS do keys[i] = ("%016d"):format(i) end
   assert(call(target, keys[1], value))

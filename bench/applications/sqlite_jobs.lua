@@ -62,6 +62,6 @@ end
 
 sqlite.open(directory .. "/db")
 sqlite.exec [[PRAGMA locking_mode = EXCLUSIVE; PRAGMA journal_mode = WAL; PRAGMA synchronous = OFF;
-  PRAGMA cache_size = -65536]]
+  PRAGMA cache_size = -65536; PRAGMA mmap_size = 1073741824]]
 jobs[arg[2]]()
 sqlite.close()

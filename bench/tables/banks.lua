@@ -1,5 +1,5 @@
--- The workload of transactions.lua on each store. `banks[name](directory, sync, create)` returns
--- the functions `transfer(from, to)`, `total()` and `close()`.
+-- The workload of transactions.lua on each store. `banks[name](directory, sync, create, alone)`
+-- returns the functions `transfer(from, to)`, `total()` and `close()`.
 local ffi = require "ffi" ---@type any
 local sediment = require "sediment"
 require "tables.lmdb" -- for its declarations
@@ -43,10 +43,9 @@ end
 ---@return table
 function banks.sediment(directory, sync, create)
   local store = assert(sediment.open(directory .. "/store")) ---@type any
-  local topic = assert(store:topic("accounts", { cleanup_policy = "compact" }))
+  local accounts = assert(store:kv "accounts")
   local events, options = assert(store:topic("events", {})), { sync = sync }
-  for i = 1, create and KEYS or 0 do assert(topic:append(keys[i], BALANCE)) end
-  local accounts = assert(store:table("accounts", { shared = true }))
+  for i = 1, create and KEYS or 0 do assert(accounts:put(keys[i], BALANCE)) end
   local from, to
   local function transfer(tx)
     local a, b = tonumber(tx:get(accounts, from)), tonumber(tx:get(accounts, to))
@@ -64,10 +63,10 @@ function banks.sediment(directory, sync, create)
   }
 end
 
--- Without sync it uses NORMAL, the fastest setting that keeps a commit atomic in a power failure.
 local SQLITE_SETUP = [[
-PRAGMA journal_mode = WAL; PRAGMA synchronous = %s;
-PRAGMA cache_size = -65536; PRAGMA mmap_size = 1073741824; PRAGMA wal_autocheckpoint = %d;]]
+PRAGMA page_size = 1024; PRAGMA locking_mode = %s; PRAGMA journal_mode = WAL;
+PRAGMA synchronous = %s; PRAGMA cache_size = -65536; PRAGMA mmap_size = 1073741824;
+PRAGMA wal_autocheckpoint = %d;]]
 local SQLITE_SCHEMA = [[
 CREATE TABLE accounts (key BLOB PRIMARY KEY, balance INTEGER) WITHOUT ROWID;
 CREATE TABLE events (id INTEGER PRIMARY KEY, key BLOB, value BLOB);]]
@@ -76,13 +75,15 @@ local SQLITE_READWRITE_CREATE_NOMUTEX, SQLITE_ROW, SQLITE_DONE = 0x8006, 100, 10
 ---@param directory string
 ---@param sync boolean
 ---@param create? boolean
+---@param alone? boolean no other process opens the database
 ---@return table
-function banks.sqlite(directory, sync, create)
+function banks.sqlite(directory, sync, create, alone)
   local C, out, statements = ffi.load "sqlite3", ffi.new "void *[1]", {}
   assert(C.sqlite3_open_v2(directory .. "/db", out, SQLITE_READWRITE_CREATE_NOMUTEX, nil) == 0)
   local db = out[0]
   C.sqlite3_busy_timeout(db, 60000)
-  local setup = SQLITE_SETUP:format(sync and "FULL" or "NORMAL", sync and 1000 or 10000)
+  local setup = SQLITE_SETUP:format(alone and "EXCLUSIVE" or "NORMAL", sync and "FULL" or "OFF",
+    sync and 1000 or 10000)
   assert(C.sqlite3_exec(db, setup .. (create and SQLITE_SCHEMA or ""), nil, nil, nil) == 0)
   local function prepare(sql)
     assert(C.sqlite3_prepare_v2(db, sql, -1, out, nil) == 0)
@@ -92,7 +93,7 @@ function banks.sqlite(directory, sync, create)
   local begin, commit = prepare "BEGIN IMMEDIATE", prepare "COMMIT"
   local read = prepare "SELECT balance FROM accounts WHERE key = ?1"
   local write = prepare(create and "INSERT INTO accounts VALUES (?1, ?2)"
-    or "UPDATE accounts SET balance = ?2 WHERE key = ?1")
+    or "UPDATE accounts SET balance = balance + ?2 WHERE key = ?1")
   local append = prepare "INSERT INTO events (key, value) VALUES (?1, ?2)"
   local function run(statement)
     assert(C.sqlite3_step(statement) == SQLITE_DONE)
@@ -116,9 +117,8 @@ function banks.sqlite(directory, sync, create)
   return {
     transfer = function(from, to)
       run(begin)
-      local a, b = get(from), get(to)
-      put(from, a - 5)
-      put(to, b + 5)
+      put(from, -5)
+      put(to, 5)
       C.sqlite3_bind_blob(append, 1, from, #from, nil)
       C.sqlite3_bind_blob(append, 2, EVENT, #EVENT, nil)
       run(append)

@@ -43,7 +43,7 @@ local function run_process(system, step)
 end
 
 local function beside_lmdb()
-  local systems = { "lmdb", "writemap", "shared", KEYS <= 2000000 and "snapshot" or nil }
+  local systems = { "lmdb", "writemap", "kv", KEYS <= 2000000 and "snapshot" or nil }
   print(("State caches: %d keys, 100-byte values, LuaJIT"):format(KEYS))
   for _, system in ipairs(systems) do run_process(system, "load") end
   compare(systems, {
@@ -71,8 +71,7 @@ local INIT = [[
 KEYS, value = %d, ("v"):rep(100)
 function key(i) return ("%%016d"):format(i) end
 math.randomseed(ngx.worker.pid())
-state = assert(assert(require("resty.sediment").open(%q)):table("t", { shared = true }))
-assert(state:update())
+state = assert(assert(require("resty.sediment").open(%q)):kv "t")
 for i = ngx.worker.id(), KEYS - 1, 4 do assert(ngx.shared.cache:safe_set(key(i), value)) end]]
 
 local function beside_dict()
@@ -83,12 +82,12 @@ local function beside_dict()
   local nginx = server.start {
     workers = 4,
     http = ("lua_shared_dict cache %dm;"):format(KEYS * 300 / 2 ^ 20 + 8),
-    init_worker = INIT:format(KEYS, directory .. "shared"),
+    init_worker = INIT:format(KEYS, directory .. "/kv"),
     server = LOCATION:format(port),
   }
   print "nginx with four workers, million operations per second"
   local rows = { "get", "95% get, 5% put", "put" }
-  local ok, failure = pcall(compare, { "DICT", "shared" }, rows, function(system)
+  local ok, failure = pcall(compare, { "DICT", "kv" }, rows, function(system)
     local rates = {}
     for i, puts in ipairs { 0, 5, 100 } do
       local url = ("http://127.0.0.1:%d/?system=%s&puts=%d"):format(port, system, puts)

@@ -9,7 +9,7 @@ local has_jit = rawget(_G, "jit") ~= nil
 
 -- Each side gets its own loop, so that LuaJIT compiles it as it would in a program.
 local LOOP = [[
-  local db, keys, first, calls, value, counters, store = ...
+  local db, keys, first, calls, value, store = ...
   local began, count = os.clock(), #keys
   for i = first + 1, first + calls do
     local key = keys[i %% count + 1]
@@ -23,17 +23,17 @@ local ROWS = {
   { name = "get", calls = 200000, limit = 0.75, code = "assert(db:get(key))" },
   { name = "put", calls = 50000, limit = 1, code = "assert(db:put(key, value))" },
   {
-    name = "incr", calls = 50000, limit = 0.9, code = "assert(counters:incr(key, 1, { init = 0 }))",
-    lmdb = "local name = 'n' .. key; assert(db:put(name, tostring(db:get(name) + 1)))",
-  },
-  {
     name = "range of 100 keys", calls = 3000, limit = 1.5,
     code = "for _, v in db:range { after = key, limit = 100 } do keys.last = v end",
   },
   {
+    name = "incr", calls = 50000, limit = 0.9, code = "assert(db:incr(key, 1))",
+    lmdb = "assert(db:put(key, tostring(db:get(key) + 1)))",
+  },
+  {
     name = "transaction on one key", calls = 20000, lmdb = false,
     code = [[assert(store:transaction(function(tx)
-      tx:put(counters, key, tx:get(counters, key) + 1)
+      tx:put(db, key, tx:get(db, key) + 1)
     end))]],
   },
 }
@@ -45,13 +45,16 @@ end
 
 assert(require("lfs").mkdir(directory))
 local store = assert(sediment.open(directory .. "/store"))
-local kv, counters, keys = assert(store:kv "kv"), assert(store:kv "counters"), {}
-local lmdb = require(has_jit and "tables.lmdb" or "lmdb_module")(directory, function() end, true)
-for i = 1, count do
-  local key = ("key-%012d"):format(i * 7919 % count)
-  assert(kv:put(key, VALUE) and counters:put(key, "0"))
-  assert(lmdb:put(key, VALUE) and lmdb:put("n" .. key, "0"))
-  keys[i] = key
+local keys, kv, lmdb = {}, nil, nil
+for i = 1, count do keys[i] = ("key-%012d"):format(i * 7919 % count) end
+
+-- Both sides get a new table, so that they hold the same keys.
+local function fill(name, value)
+  local path = directory .. "/" .. name
+  assert(require("lfs").mkdir(path))
+  kv = assert(store:kv(name))
+  lmdb = require(has_jit and "tables.lmdb" or "lmdb_module")(path, function() end, true)
+  for _, key in ipairs(keys) do assert(kv:put(key, value) and lmdb:put(key, value)) end
 end
 
 local function measure(row)
@@ -59,7 +62,7 @@ local function measure(row)
   local their_loop = row.lmdb ~= false and assert(load(LOOP:format(row.lmdb or row.code)))
   local ours, theirs, ratios = {}, {}, {}
   for round = 1, ROUNDS do
-    ours[round] = our_loop(kv, keys, round * row.calls, row.calls, VALUE, counters, store)
+    ours[round] = our_loop(kv, keys, round * row.calls, row.calls, VALUE, store)
     if their_loop then
       theirs[round] = their_loop(lmdb, keys, round * row.calls, row.calls, VALUE)
       ratios[round] = ours[round] / theirs[round]
@@ -74,5 +77,9 @@ end
 
 local title = ("%s, %d keys"):format(arg[-1], count)
 print(("%-32s%10s%10s%8s%9s"):format(title, "kv, us", "LMDB, us", "ratio", "at most"))
-for _, row in ipairs(ROWS) do print(measure(row)) end
+fill("values", VALUE)
+for _, row in ipairs(ROWS) do
+  if row.name == "incr" then fill("counters", "0") end
+  print(measure(row))
+end
 assert(store:close())

@@ -1,5 +1,5 @@
--- A shared table beside ngx.shared.DICT in one nginx worker, without contention: the CPU time of a
--- call, in alternating rounds. Both sides format each key, as a program would.
+-- store:kv beside ngx.shared.DICT in one nginx worker, without contention: the CPU time of a call,
+-- in alternating rounds.
 --     luajit bench/tables/one_worker.lua [KEYS...]
 local server = require "nginx.server"
 local support = require "support"
@@ -9,22 +9,26 @@ local TARGETS = { get = 0.4, ["put 1000"] = 3, ["incr 1000"] = 3 }
 
 local INIT = [[
   local store = assert(require("resty.sediment").open %q)
-  assert(store:topic("t", { cleanup_policy = "compact" }))
-  state, KEYS = assert(store:table("t", { shared = true })), %d
+  state, keys = assert(store:kv "t"), {}
+  for i = 1, %d do keys[i] = ("%%016d"):format(i) end
 ]]
 
 -- Each loop is compiled anew, so that the two sides share no traces.
 local LOCATION = [==[location / { content_by_lua_block {
   local CALLS = {
     put = { "d:put(key, value)", "d:set(key, value)" }, get = { "d:get(key)", "d:get(key)" },
-    incr = { "d:incr('n' .. key, 1, options)", "d:incr('n' .. key, 1, 0)" },
+    incr = { "d:incr(key, 1)", "d:incr(key, 1)" },
   }
-  local side, count = tonumber(ngx.var.arg_side), math.max(KEYS, 300000)
-  local loop = assert(loadstring(([[local d, value, options = ...
-    for i = 1, %d do local key = ("%%016d"):format(i * 7919 %% %d) assert(%s) end
-  ]]):format(count, KEYS, CALLS[ngx.var.arg_call][side])))
+  local side, count = tonumber(ngx.var.arg_side), math.max(#keys, 300000)
+  local d = side == 1 and state or ngx.shared.cache
+  if ngx.var.arg_call == "incr" then
+    for _, key in ipairs(keys) do assert((side == 1 and d.put or d.set)(d, key, 0)) end
+  end
+  local loop = assert(loadstring(([[local d, keys, value = ...
+    for i = 1, %d do local key = keys[i * 7919 %% #keys + 1] assert(%s) end
+  ]]):format(count, CALLS[ngx.var.arg_call][side])))
   local began = os.clock()
-  loop(side == 1 and state or ngx.shared.cache, ("v"):rep(100), { init = 0 })
+  loop(d, keys, ("v"):rep(100))
   ngx.print((os.clock() - began) / count * 1e9)
 } }]==]
 
@@ -63,5 +67,5 @@ end
 
 if server.missing then return print(server.missing) end
 print "One nginx worker, ns of CPU time per call"
-print(("%-6s %8s %10s %10s %7s %7s"):format("", "keys", "shared", "DICT", "ratio", "target"))
+print(("%-6s %8s %10s %10s %7s %7s"):format("", "keys", "kv", "DICT", "ratio", "target"))
 for _, keys in ipairs(arg[1] and arg or { 10, 1000, 1000000 }) do run(tonumber(keys)) end

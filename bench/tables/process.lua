@@ -1,5 +1,5 @@
 -- One round of bench/tables/init.lua, in a process of its own.
---     luajit process.lua DIRECTORY KEYS lmdb|writemap|shared|snapshot [load]
+--     luajit process.lua DIRECTORY KEYS lmdb|writemap|kv|snapshot [load]
 local ffi = require "ffi" ---@type any
 local open_lmdb = require "tables.lmdb"
 local sediment = require "sediment"
@@ -34,9 +34,14 @@ local open = timed(function()
     cache = open_lmdb(directory, loading and load, system == "writemap")
   else
     store = assert(sediment.open(directory .. "/" .. system))
-    local topic = assert(store:topic("t", { cleanup_policy = "compact" }))
-    if loading then load(function(k, v) assert(topic:append(k, v)) end) end
-    cache = assert(store:table("t", { [system] = true }))
+    if system == "kv" then
+      cache = assert(store:kv "t")
+      if loading then load(function(k, v) assert(cache:put(k, v)) end) end
+    else
+      local topic = assert(store:topic("t", { cleanup_policy = "compact" }))
+      if loading then load(function(k, v) assert(topic:append(k, v)) end) end
+      cache = assert(store:table("t", { snapshot = true }))
+    end
   end
   assert(cache:get(key(1)) == key(1) .. FILLER)
 end, 1)

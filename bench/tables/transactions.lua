@@ -24,8 +24,8 @@ local function await_file(path)
 end
 
 -- One writer of a round. Files tell it when to start and when to close.
-local function write(name, directory, sync, seed)
-  local bank = banks[name](directory, sync)
+local function write(name, directory, sync, seed, alone)
+  local bank = banks[name](directory, sync, false, alone)
   local batch = sync and 1 or 100
   math.randomseed(seed)
   local function run(until_time)
@@ -47,7 +47,9 @@ local function write(name, directory, sync, seed)
   bank.close()
 end
 
-if arg[1] == "--write" then return write(arg[2], arg[3], arg[4] == "true", tonumber(arg[5])) end
+if arg[1] == "--write" then
+  return write(arg[2], arg[3], arg[4] == "true", tonumber(arg[5]), arg[6] == "1")
+end
 
 local root = ("%s/transactions-%d"):format(arg[1] or "build/bench/data", os.time())
 local seeds = 0
@@ -56,8 +58,8 @@ local function round(name, sync, processes)
   local directory, pipes = root .. "/" .. name, {}
   ffi.C.sync()
   for i = 1, processes do
-    local command = ("%s %s --write %s '%s' %s %d")
-      :format(arg[-1], arg[0], name, directory, sync, seeds + i)
+    local command = ("%s %s --write %s '%s' %s %d %d")
+      :format(arg[-1], arg[0], name, directory, sync, seeds + i, processes)
     pipes[i] = assert(io.popen(command))
   end
   for i = 1, processes do await_file(("%s/ready-%d"):format(directory, seeds + i)) end
