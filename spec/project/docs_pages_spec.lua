@@ -43,6 +43,13 @@ describe("the manual", function()
     end
   end)
 
+  it("names earlier releases only in the changelog, upgrading.md and format.md", function()
+    local mentions = "(^|[^0-9.])0\\.[0-9]+\\.0([^0-9]|$)|(earlier|older|previous) releases?"
+    local grep = "grep -rniIE '%s' README.md ARCHITECTURE.md docs examples"
+      .. " --exclude=upgrading.md --exclude=format.md --exclude-dir=data"
+    assert.equal("", scripts.shell(grep:format(mentions)))
+  end)
+
   it("wraps prose at 100 columns", function()
     local pages = scripts.shell "ls *.md csrc/*/*.md docs/*.md docs/api/*.md lua/*/*/*.md"
     for page in pages:gmatch "[^\n]+" do
