@@ -77,6 +77,13 @@ describe("sediment put and delete", function()
     assert.equal("", state:get "k")
   end)
 
+  it("advise -- for a negative number", function()
+    local _, stderr, status = sediment("put", "--store=store", "t", "k", "-1")
+    assert.matches("Error: unknown option '%-1'; write %-%- before [^\n]*\n$", stderr)
+    assert.equal(2, status)
+    assert.matches("'--store'", select(2, sediment("put", "t", "k", "v", "--stor")), 1, true)
+  end)
+
   it("do not succeed if a key or value is taken for a request for help", function()
     for _, command in ipairs { "put", "delete", "get", "erase", "explain", "dump" } do
       for _, word in ipairs { "-hX3k9Q", "-qh" } do

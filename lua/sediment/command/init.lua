@@ -29,6 +29,7 @@ local output = require "sediment.command.terminal.output"
 local text = require "sediment.command.terminal.text"
 
 local function usage_error(parser, message)
+  message = dashes.advise(message)
   io.stderr:write(("%s\n\nError: %s\n"):format(parser:get_usage(), text.printable(message)))
   os.exit(2)
 end

@@ -6,6 +6,7 @@ local dashes = {}
 
 -- For these, status 0 must mean that the key was written.
 local WRITES_KEYS = { put = true, delete = true }
+local ADVICE = "write -- before an argument that starts with a dash"
 
 --- The words of the command line that can be options, and whether any word follows `--`.
 ---@param words string[]
@@ -18,6 +19,14 @@ function dashes.split(words)
     options[word] = true
   end
   return options, false
+end
+
+--- Replaces argparse's suggestion for an unknown short option, which is any other short option.
+---@param message string a usage error
+---@return string
+function dashes.advise(message)
+  local problem = message:match "^unknown option '%-[^-]'"
+  return problem and problem .. "; " .. ADVICE or message
 end
 
 --- Ends the process after --help or --version.
@@ -39,8 +48,7 @@ function dashes.add_help(command, words, reject)
     action = function(given)
       local options = dashes.split(words)
       if not (options["-h"] or options["--help"]) then
-        reject(command, "-h must be a separate word; write -- before an argument that starts with "
-          .. "a dash")
+        reject(command, "-h must be a separate word; " .. ADVICE)
       end
       print(command:get_help())
       dashes.exit(given)
