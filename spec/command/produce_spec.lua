@@ -186,7 +186,7 @@ describe("sediment produce", function()
     fails("levels of nesting", '{"a":' .. ("["):rep(1000), "-f", "json")
     fails("--timestamp-unit s", '{"t":1700000000}', "-f", "json", "--timestamp", "t")
     fails("in, line 3: ", "a\n\n" .. ("x"):rep(300001) .. "\nb\n")
-    fails("gzip", "\31\139\8\0")
+    fails("gzip; pipe it through zcat, and pass --format", "\31\139\8\0")
     assert.equal(5, topic:latest())
   end)
 

@@ -19,9 +19,10 @@ local Source = {}
 Source.__index = Source
 
 local IDLE_MS, MARK = 100, "\239\187\191"
+local NAME_FORMAT = ", and pass --format if it is CSV, TSV or JSON" -- A pipe has no extension.
 local SIGNATURES = {
-  ["^\31\139"] = "compressed with gzip; pipe it through zcat",
-  ["^\40\181\47\253"] = "compressed with zstd; pipe it through zstdcat",
+  ["^\31\139"] = "compressed with gzip; pipe it through zcat" .. NAME_FORMAT,
+  ["^\40\181\47\253"] = "compressed with zstd; pipe it through zstdcat" .. NAME_FORMAT,
   ["^PK\3\4"] = "a ZIP archive or a spreadsheet; save it as CSV",
   ["^\208\207\17\224"] = "an Excel workbook; save it as CSV",
   ["^\255\254%z%z"] = "encoded as UTF-32; save it as UTF-8",
