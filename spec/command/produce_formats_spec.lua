@@ -38,6 +38,10 @@ describe("sediment produce", function()
     end
   end)
 
+  it("takes the word total for data", function()
+    loads("men=1 Total=2", "a.csv", "k,v\nmen,1\nTotal,2\n", "-kk", "--value=v")
+  end)
+
   describe("with TSV", function()
     it("splits at tabs only", function()
       local input = "id\tName (a, b, c)\n1\tx, y, z\n"
@@ -187,14 +191,21 @@ describe("sediment produce", function()
 
   it("warns if a key's last row is not its newest", function()
     local down, up = "k,t\na,2025-01-02\na,2025-01-01\n", "a,2025-01-03\n"
-    reports(0, "newest to oldest", "a.csv", down, "-kk", "--timestamp=t")
+    assert.equal("", (select(2, produce("a.csv", down, "--timestamp=t"))))
+    reports(0, "key 'a' is not its newest", "a.csv", down, "-kk", "--timestamp=t")
     reports(0, "by the field 't'", "a.csv", down, "-kk")
     reports(0, "by the field 't'", "a.json",
       '{"k":1,"t":"2025-01-02"}{"k":1,"t":"2025-01-01"}', "-kk")
     for _, input in ipairs { down .. up, "k,t\na,2025-01-02\nb,2025-01-01\n" } do
       assert.equal("", (select(2, produce("a.csv", input, "-kk", "--timestamp=t"))))
     end
-    assert.equal("", (select(2, produce("a.csv", down, "--timestamp=t"))))
+  end)
+
+  it("warns of a late row only if the topic is compacted", function()
+    local late = "k,t\na,2025-01-01\na,2025-01-03\na,2025-01-02\n"
+    assert.equal("", (select(2, produce("a.csv", late, "-kk", "--timestamp=t"))))
+    assert(topic:alter { cleanup_policy = "compact" })
+    reports(0, "is not its newest", "a.csv", late, "-kk", "--timestamp=t")
   end)
 
   it("warns if keys will replace each other or be deleted early", function()
@@ -376,7 +387,7 @@ describe("the order of rows", function()
         order:add(tostring(i), 2)
         if i == (key == "1" and 100000 or 50000) then order:add(key, 1) end
       end
-      assert.matches("key ." .. key .. ". run", order:warning())
+      assert.matches("key ." .. key .. ". is not", order:warning(true))
     end
   end)
 end)

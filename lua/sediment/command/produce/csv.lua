@@ -114,9 +114,6 @@ local function append_row(sink, layout, row)
   if row.trimmed and layout.delimiter == "\t" then
     sink:advise "spaces around fields are removed; to keep them, pass --no-trim"
   end
-  if row[1]:find "^[Tt][Oo][Tt][Aa][Ll]:?$" then
-    sink:warn "this row looks like a total, but is read as data"
-  end
   local key = row[layout.key]
   local value = row[layout.value] or core.csv_object(layout.members, row, layout.unnamed)
   if layout.delimiter == ";" and ("\n" .. row.text .. "\n"):find "\n%-?[%d.]+,%d+\n" then

@@ -148,7 +148,8 @@ local function run(store, given, file)
   if given.table and sink.other_table and sink.count == 0 and not problem then
     problem = ("the input has no table '%s', but has '%s'"):format(given.table, sink.other_table)
   end
-  local disorder = sink.moved_keys:warning() or sink.order:warning()
+  local is_compacted = sink.config["cleanup.policy"]:find "compact" ~= nil
+  local disorder = sink.moved_keys:warning() or sink.order:warning(is_compacted)
   if disorder then text.complain("sediment produce", "warning: " .. disorder) end
   local summary = ("%s appended to %s"):format(text.count(sink.count, "record"), given.topic)
   if sink.count > 0 and (problem or sink.has_advised) then

@@ -80,14 +80,15 @@ function Order:stale_key()
   return key
 end
 
+---@param is_compacted boolean otherwise the rows are probably events, of which some come late
 ---@return string?
-function Order:warning()
+function Order:warning(is_compacted)
   local key = self:stale_key()
   -- A date that nobody named may be any attribute, so it counts only if it never increases.
-  if not key or self.column and self.rises then return nil end
+  if not key or self.rises and (self.column or not is_compacted) then return nil end
   local by = self.column and (" by the field '%s'"):format(text.escaped(self.name)) or ""
-  local warning = "rows of the key %s run from newest to oldest%s; every row was appended, but "
-    .. "in tables and compaction the last one wins, which is an older value"
+  local warning = "the last row of the key %s is not its newest%s; every row was appended, but "
+    .. "in tables and compaction the last one wins"
   return warning:format(check.shown(key), by)
 end
 
