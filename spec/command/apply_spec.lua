@@ -195,6 +195,17 @@ describe("sediment apply", function()
       "topics.lua: topic 'a': config 'partitions': 0 is outside [1, 100000]")
   end)
 
+  it("says that a JSON or YAML file must be Lua", function()
+    for name, text in pairs { ["t.json"] = '{"a": {}}', ["t.yaml"] = "a:\n  partitions: 2\n" } do
+      disk.write(directory .. "/" .. name, text)
+      local _, complaint, status = scripts.sediment(directory, "apply", name, "--store", "store")
+      assert.matches(name .. ":%d: .*; the file must be Lua", complaint)
+      assert.equal(1, status)
+    end
+    write "return {"
+    assert.not_matches("must be Lua", (select(2, apply())))
+  end)
+
   it("refuses what contradicts the store's topics or folders before it changes anything", function()
     open():topic("b", { max_compaction_lag_ms = 4 })
     disk.run("mkdir '" .. directory .. "/store/c-1'")
@@ -232,7 +243,7 @@ describe("sediment apply", function()
   end)
 
   it("tells which topic it failed at", function()
-    assert.same({ nil, "there is no topic 'b'; give a config, even {}, to create it", "unknown_topic" },
+    assert.same({ nil, "there is no topic 'b'; create it with store:topic(name, {})", "unknown_topic" },
       { plan.perform(open(), { kind = "alter", name = "b", set = {} }) })
   end)
 

@@ -10,6 +10,8 @@ local job_script = require "sediment.job.script"
 
 local script = {}
 
+local NOT_LUA = "; the file must be Lua that returns a table, not JSON or YAML"
+
 -- What the script sees: all that there is, a `print` that does not run into the progress bar, and its own `arg`. What it sets stays its
 -- own.
 local function environment(print_line)
@@ -35,7 +37,8 @@ local unpack = rawget(table, "unpack") or unpack
 --- its `...`. nil, message.
 function script.evaluate(path, arguments, print_line)
   local env = environment(print_line or print)
-  local file, message = ScriptFile.compile(path, env)
+  local file, message, code = ScriptFile.compile(path, env)
+  if code == "script" and not path:find "%.lua$" then message = message .. NOT_LUA end
   if not file then return nil, message end
   local function run()
     env.arg = { [0] = path, unpack(arguments or {}) }
