@@ -4,7 +4,7 @@
 
 static char remedies[SDM_REMEDIES][128] = {
     [SDM_REMEDY_NO_STORE] = " and creation is disabled",
-    [SDM_REMEDY_NO_TOPIC] = "; give a config, even {}, to create it",
+    [SDM_REMEDY_NO_TOPIC] = "; create it with store:topic(name, {})",
     [SDM_REMEDY_NO_POLICY] = "; add it with store:policy",
     [SDM_REMEDY_RESYNC] = ("; discard the state built from this partition and seek to "
                            "\"earliest\", or seek to another offset"),
