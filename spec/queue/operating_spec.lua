@@ -135,6 +135,22 @@ describe("operating a queue", function()
     assert.is_nil(store:topic "t.g.state")
   end)
 
+  it("says how to create a missing topic", function()
+    local message = "there is no topic 'none'; create it with store:topic(name, {})"
+    assert.same({ nil, message, "unknown_topic" }, { store:queue("none", { group = "g" }) })
+  end)
+
+  it("erases the error of a waiting batch, which may quote the erased record", function()
+    assert(topic:alter { cleanup_policy = "compact" })
+    add "ana bo"
+    local queue = open()
+    assert(queue:retry(take(queue, 2), { delay = "1h", reason = "ana is unknown" }))
+    assert.matches("ana is unknown", run "queue t --tasks")
+    assert(topic:erase "ana")
+    assert.matches("bo", run "queue t --tasks")
+    assert.not_matches("unknown", run "queue t --tasks")
+  end)
+
   it("offers no erased dead letter again", function()
     assert(topic:alter { cleanup_policy = "compact" })
     add "ana bo"
