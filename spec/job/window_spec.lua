@@ -265,7 +265,8 @@ describe("a window", function()
     fill "a100"
     assert(input:append("a", "bad", { timestamp = 900 }))
     fill "a150 a200"
-    fails("script", "in on_close", job({ on_close = error }, { dead_letter = "dead" }))
+    fails("script", "in on_close of key 'a' in the window from 100 to 200 of topic 'w'",
+      job({ on_close = error }, { dead_letter = "dead" }))
     assert(drain(job({}, { dead_letter = "dead" })))
     assert.same({ "a100=2", "a=bad" }, { words "out", words "dead" })
   end)

@@ -22,6 +22,7 @@ local INCOMPLETE = "warning: the windows in topic '%s' start again, and their fi
   "lack records: %s"
 local ORPHANED = "topic '%s' has windows, but group '%s' has no commits, so records would be " ..
   "added twice; empty the windows with --from"
+local IN_ON_CLOSE = "%s\n  in on_close of key %s in the window from %.0f to %.0f of topic '%s'"
 
 ---@class sediment.window.set
 ---@field outbox sediment.job.outbox
@@ -89,7 +90,8 @@ local function warn_of_missing_records(run, window)
     if positions[input.topic][input.partition] > input.start then
       return run.notify(PARTIAL:format(window.name))
     end
-    local loss = run.resetting and partitions.loss(input, 0, true)
+    -- On a cluster, a gap in the offsets can be a transaction's marker.
+    local loss = run.resetting and partitions.loss(input, 0, not run.is_cluster)
     if loss then return run.notify(INCOMPLETE:format(window.name, loss)) end
   end
 end
@@ -167,8 +169,9 @@ local function close_one(self, window)
   local failure, is_lasting = self.try(self.run.script, close, window, stored, text)
   if not failure then return true end
   self.run.has_lasting_failure = is_lasting
-  errors.fail("script", "%s\n  in on_close of window %s in topic '%s'",
-    failure, check.shown(stored), window.name)
+  local key, finish = Contents.split(stored)
+  errors.fail("script", IN_ON_CLOSE, failure, check.shown(key), finish - window.size, finish,
+    window.name)
 end
 
 --- Calls one on_close, or else clears `is_due` and returns false.

@@ -181,13 +181,20 @@ function Contents:complete(watermark, limit)
   return list
 end
 
---- Deletes one of those.
+---@param stored string a window's key in the table
+---@return string key, integer finish
+function Contents.split(stored)
+  return stored:sub(DIGITS + 2), end_of(stored) --[[@as integer]]
+end
+
+--- Deletes a window that `complete` has returned.
 ---@param stored string
 ---@param text string
 ---@return string key, any value, integer finish
 function Contents:take(stored, text)
   self:write(stored, nil)
-  return stored:sub(DIGITS + 2), self.decode(text, stored, -1, -1), end_of(stored) --[[@as integer]]
+  local key, finish = Contents.split(stored)
+  return key, self.decode(text, stored, -1, -1), finish
 end
 
 --- It may take several transactions, so the header goes last.
