@@ -194,6 +194,7 @@ describe("store:job", function()
     end
     rejects("a file name or a table expected", 1)
     rejects("group: a name expected", { topics = { "t" }, on_record = print })
+    rejects("group: the limit for a job is 32000 bytes", counter { group = ("g"):rep(32001) })
     rejects("unknown field 'on_recrod'", counter { on_recrod = print })
     rejects("no input topic", counter { topics = {} })
     rejects("from: an offset", counter(), { from = "yesterday" })

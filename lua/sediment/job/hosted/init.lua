@@ -37,8 +37,11 @@ local DIFFERS = "topic '%s' differs from the script's definition in %s, and is l
 local function new_script(given, chunk, read_configs)
   local script, problem = job_script.new(given, chunk, { configs = read_configs })
   if not script then return nil, problem end
-  if not script.group or script.group == "" or #script.group > GROUP_MAX then
+  if not script.group or script.group == "" then
     return nil, "group: a name expected, got " .. check.shown(script.group)
+  end
+  if #script.group > GROUP_MAX then
+    return nil, ("group: the limit for a job is %d bytes, got %d"):format(GROUP_MAX, #script.group)
   end
   if not script.reads[1] then return nil, job_script.NO_INPUT end
   -- Its code may be anywhere in the program, so a checkpoint takes it for edited in every run.
