@@ -52,7 +52,7 @@ function Connector:send(key, value, headers, p)
   local count = self.topic and assert(self.topic:partitions()) or self.count or 1
   local place = self.place or require("sediment.topic.partitioner").partition
   local record = {
-    key = key, value = value, headers = headers, timestamp = self.ms + 5,
+    key = key, value = value, headers = headers, timestamp = self.ms + (self.lag_ms or 5),
     partition = p or key and place("murmur2", key, count) or self.lsn % count,
   }
   table.insert(self.records, record)
@@ -108,6 +108,17 @@ function Connector:change_key(old, new, name, bio)
   delete(self, old, { { "__debezium.newkey", ('{"id":%d}'):format(new) } })
   self:send(self:key(new), self:value("c", Connector.row(new, name, bio)),
     { { "__debezium.oldkey", ('{"id":%d}'):format(old) } })
+end
+
+--- A blocking snapshot keeps the position at which streaming has paused. Streaming then resumes
+--- there, with a change that the snapshot has already seen.
+function Connector:change_key_during_snapshot(old, new)
+  local paused_ms = self.ms
+  self.ms = paused_ms + 1000
+  self:snapshot { new }
+  self.ms, self.lag_ms = paused_ms, 2000
+  self:change_key(old, new, "n")
+  self.ms, self.lag_ms = paused_ms + 2000, nil
 end
 
 function Connector:truncate(p)

@@ -481,6 +481,15 @@ describe("a row mirror", function()
     end)
   end
 
+  it("does not warn of that if a blocking snapshot has read the row at its new key", function()
+    create {}
+    connector:snapshot { 1 }
+    assert.equal("", mirror())
+    connector:change_key_during_snapshot(1, 2)
+    assert.equal("", mirror())
+    assert.same({ ["2"] = row(2, "n") }, rows())
+  end)
+
   it("does not warn of that if compaction has removed the key's deletion", function()
     create { cleanup_policy = "compact" }
     connector:snapshot { 1, 2 }

@@ -113,10 +113,14 @@ function position.is_same_change(a, b)
 end
 
 --- Whether the first is an older change, rather than the same one that a connector has repeated.
+--- A blocking snapshot has the sequence at which streaming paused, and only its time shows that it
+--- has seen the changes that follow it.
 ---@param a string
 ---@param b string
 ---@return boolean
 function position.is_earlier_change(a, b)
+  local a_ms, b_ms = select(4, parse(a)), select(4, parse(b))
+  if order(a_ms, b_ms) == 1 then return false end
   return not position.is_same_change(a, b) and position.compare(a, b) < 0
 end
 
