@@ -1,4 +1,5 @@
 -- Jobs continue by themselves after their cluster was unreachable. spec/kafka/outage runs this.
+local Output = require "sediment.job.output"
 local Scheduler = require "sediment.scheduler"
 local disk = require "disk"
 local kafka = require "sediment.kafka.core"
@@ -82,6 +83,32 @@ describe("during an outage of the cluster", function()
     assert(job:wait(PATIENCE_S * 1000))
     job:close()
     assert.equal(tostring(COUNT), (assert(store:table(name .. "-counts")):get "k"))
+  end)
+
+  it("a job does not take an output that it cannot check for one with records", function()
+    local out, has_stopped
+    assert(store:topic(name .. "-out", {}))
+    local hasty = real.open { timeout_ms = 2000 }
+    local job = patient(hasty.job, hasty, {
+      group = name, topics = { name }, exactly_once = true, checkpoint = false,
+      init = function(_, own) out = assert(own:topic(name .. "-out")) end,
+      on_record = function(record) assert(out:append("k", record.value)) end,
+    }, { state_dir = directory .. "/state" })
+    local transact = Output.transact
+    finally(function() Output.transact = transact end)
+    function Output.transact(output, ...)
+      if output:has_output() and not has_stopped then
+        has_stopped = true
+        real.stand_still()
+      end
+      return transact(output, ...)
+    end
+    assert(real.await(PATIENCE_S, function()
+      return assert(job:run(100)) and has_stopped and job:stats().state == "retrying"
+    end))
+    real.go_on()
+    assert(job:wait(PATIENCE_S * 1000) and job:close())
+    assert.not_matches("already has records", table.concat(job:stats().warnings))
   end)
 
   it("an exactly-once job with a checkpoint writes each output once", function()

@@ -60,9 +60,10 @@ local function check_first_output(output, target)
   local run = output.run
   if is_default_input(run.script, target.name) then run.notify(IS_INPUT:format(target.name)) end
   local warning = repetition_warning(output, target)
-  if warning and output_warnings.may_have_records(target.topic, run.is_cluster) then
-    run.notify(warning)
-  end
+  if not warning then return end
+  -- A job that may not read its output fails only after it has seen offsets in use.
+  local found, _, code = errors.catch(has_records, target.topic, run.is_cluster)
+  if found or code == "unauthorized" then run.notify(warning) end
 end
 
 --- Returns a function to call before and after each transaction.
