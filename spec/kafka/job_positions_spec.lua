@@ -1,5 +1,7 @@
 -- Jobs with a state on a cluster: recreated inputs, and the record of a job with tables.
 local Scheduler = require "sediment.scheduler"
+local core = require "sediment.core"
+local intervals = require "sediment.job.commit.intervals"
 local kafka = require "sediment.kafka.core"
 local producers = require "kafka.producers"
 local real = require "kafka.real"
@@ -146,6 +148,43 @@ describe("a job on a cluster", function()
       assert.same({ "a", "ab" }, values)
     end)
   end
+
+  it("takes no marker for a loss when its windows start again", function()
+    local options = { transactional_id = real.fresh "id" }
+    input, store, name = real.topic_of({ cleanup_policy = "compact" }, options)
+    for i = 1, 2 do assert(store:transaction(function(tx) tx:append(input, i, "v") end)) end
+    local script = {
+      group = name, topics = { name }, on_record = function() end,
+      windows = { [name .. "-windows"] = { size_ms = "1m", on_close = function() end } },
+    }
+    for _, from in ipairs { "committed", "earliest" } do
+      jobs[1] = assert(store:job(script, { from = from, state_dir = support.foreign() .. "state" }))
+      assert(jobs[1]:wait(PATIENCE_MS) and jobs[1]:close())
+      assert.same({}, jobs[1]:stats().warnings)
+    end
+  end)
+
+  it("does not renew its offsets after each commit that outlasts the interval", function()
+    local renew_ms, transact, transactions = intervals.RENEW_MS, kafka.transact, 0
+    finally(function() intervals.RENEW_MS, kafka.transact = renew_ms, transact end)
+    local counts
+    local job = start {
+      exactly_once = true, checkpoint = false, commit_every = 2,
+      init = function(_, own) counts = assert(own:kv(name .. "-counts")) end,
+      on_record = function(r) assert(counts:incr(r.key, 1, { init = 0 })) end,
+    }
+    fill(input, "a")
+    assert(job:wait(PATIENCE_MS))
+    fill(input, ("a"):rep(12))
+    intervals.RENEW_MS, job.engine.run.renew_at = 200, 0
+    function kafka.transact(...)
+      if job.engine.run.counts.records < 13 then transactions = transactions + 1 end
+      core.sleep_ms(intervals.RENEW_MS)
+      return transact(...)
+    end
+    assert(job:wait(PATIENCE_MS))
+    assert.is_true(transactions < 10, transactions) -- Five commits, and no renewal for each.
+  end)
 
   -- The transaction stays open for a minute, so no spec that uses that topic may follow.
   it("finds its record behind another producer's open transaction", function()

@@ -246,12 +246,14 @@ function committer.commit(run, handled)
 end
 
 local function renew(run)
+  -- If commits outlast the interval, each would otherwise be followed by a renewal as slow.
+  local has_just_committed = not run.checkpoint and run.storage:has_just_committed()
   run.positions.recreation:include_idle()
   run.positions:verify()
   if run.checkpoint then return run.checkpoint:renew() end
   run.storage:renew()
   -- The commit also says since when the job has been caught up.
-  if run.is_touched or run.output:has_output() then return end
+  if has_just_committed or run.is_touched or run.output:has_output() then return end
   run.unsaved = true
   commit_output(run)
 end

@@ -133,9 +133,13 @@ end
 
 -- ---- committing ----
 
+---@return boolean
+function TableJob:has_just_committed()
+  return self.run.now() - self.committed_at < intervals.COMMIT_MS
+end
+
 function TableJob:may_commit()
-  if self.run.script.has_commit_every then return true end
-  return self.run.now() - self.committed_at >= intervals.COMMIT_MS
+  return self.run.script.has_commit_every or not self:has_just_committed()
 end
 
 --- Lets the next commit have all partitions.
