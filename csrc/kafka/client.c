@@ -2,6 +2,7 @@
 #include "kafka/client.h"
 
 #include <inttypes.h>
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -157,6 +158,16 @@ static const char *producer_hint(const char *text) {
   return strstr(text, "enable.idempotence") ? "; Sediment's producers are always idempotent" : "";
 }
 
+/* Of a file that it cannot open, librdkafka says "SETTING failed: ... system lib". */
+static void add_file_hint(const sdk_client *c, char *text, size_t size) {
+  char setting[64], path[PATH_MAX];
+  size_t used = strlen(text), path_size = sizeof path;
+  if (!strstr(text, "system lib") || sscanf(text, "%63s", setting) != 1) return;
+  if (!strstr(setting, ".location")) return;
+  if (rd_kafka_conf_get(c->conf, setting, path, &path_size) != RD_KAFKA_CONF_OK) return;
+  snprintf(text + used, size - used, "; check that this process can read %.300s", path);
+}
+
 static bool has_group(const rd_kafka_conf_t *conf) {
   size_t size = 0;
   return rd_kafka_conf_get(conf, "group.id", NULL, &size) == RD_KAFKA_CONF_OK && size > 1;
@@ -184,7 +195,7 @@ void sdk_note_brokers(sdk_client *c, const struct rd_kafka_metadata *m) {
 }
 
 int sdk_handle_new(sdk_client *c, rd_kafka_type_t type, rd_kafka_conf_t *conf, const sdk_setting *extra, rd_kafka_t **out) {
-  char text[300];
+  char text[600];
   int rc = 0;
   if (!conf) conf = rd_kafka_conf_dup(c->conf);
   if (!conf) return sdm_no_memory();
@@ -197,6 +208,7 @@ int sdk_handle_new(sdk_client *c, rd_kafka_type_t type, rd_kafka_conf_t *conf, c
   if (rc < 0) return rc;
   if (!rk && rd_kafka_last_error() == RD_KAFKA_RESP_ERR__CRIT_SYS_RESOURCE)
     return sdm_fail_cause(sdm_fail(SDM_IO, "cannot start a cluster client, which needs threads: %s", text), true);
+  if (!rk) add_file_hint(c, text, sizeof text);
   if (!rk && c->asking && sdk_certificate_files(c) != c->files_loaded)
     return sdm_fail(SDM_UNAUTHORIZED, "cannot load the changed certificate files: %s", text);
   return rk ? 0 : sdm_fail(SDM_MISUSE, "options: %s%s%s", text, mechanism_hint(text), producer_hint(text));

@@ -111,6 +111,8 @@ const char *sdk_connection_hint(const char *reason) {
   bool disconnected = strstr(reason, "Disconnected");
   if (has_old_scram(reason)) return "; with Kafka 4, SCRAM needs librdkafka 2.6.1 or later";
   if (strstr(reason, "api.version.request")) return "; the port may not belong to a Kafka broker";
+  if (strstr(reason, "certificate verify failed")) /* librdkafka blames only ssl.ca.location. */
+    return "; the broker's certificate may also have expired, or be for another host name";
   if (strstr(reason, "SSL handshake failed") || strstr(reason, "state SSL_HANDSHAKE")) {
     bool plain = disconnected || strstr(reason, "unexpected eof") ||
                  strstr(reason, "wrong version number") || strstr(reason, "packet length too long");

@@ -12,7 +12,7 @@
 typedef struct sdk_note {
   bool all_down;                          /* no broker is to be reached, as far as is known */
   int code;                               /* SDM_UNAUTHORIZED when it was that; 0: nothing was told since the last success */
-  char text[400];
+  char text[500];
   bool has_tls_rejection;                 /* since the handles for queries were created */
   bool awaits_certificate;                /* there was one since the files were last replaced */
 } sdk_note;
