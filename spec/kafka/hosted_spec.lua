@@ -3,6 +3,7 @@
 local disk = require "disk"
 local patient = require "kafka.patient"
 local real = require "kafka.real"
+local scripts = require "scripts"
 local sediment = require "sediment"
 local server = require "nginx.server"
 local support = require "support"
@@ -259,7 +260,31 @@ describe("a hosted cluster", function()
     install "admin"
     options = options_of()
     options.options["ssl.ca.location"] = TLS .. "/old-ca.pem"
-    real.fails("unauthorized", sediment.open(PATH, options))
+    local message = real.fails("unauthorized", sediment.open(PATH, options))
+    assert.matches("may also have expired, or be for another host name", message)
+  end)
+
+  it("names a key file that cannot be read", function()
+    install("admin", "pem")
+    local message = support.raised(sediment.open, PATH, options_of())
+    assert.matches("check that this process can read " .. files .. ".key", message, 1, true)
+  end)
+
+  it_once("sediment run does not warn of a shared table that it may not read", function()
+    local directory, input = support.foreign(), real.fresh "input"
+    assert(assert(admin:topic(input, {})):append("k", "v"))
+    assert(real.open { state_dir = directory .. "state" }:table(name, { shared = true }))
+    install "app"
+    local settings = ""
+    for setting, value in pairs(options_of().options) do
+      settings = settings .. setting .. "=" .. value .. "\n"
+    end
+    disk.write(directory .. "client", settings)
+    disk.write(directory .. "job.lua", ("return { topics = { %q }, group = %q, on_record = type }")
+      :format(input, real.fresh "job"))
+    local _, stderr = support.succeeded(scripts.sediment(directory, "run", "job.lua", "-q",
+      "--store", PATH, "--command-config", "client", "--state-dir", "state"))
+    assert.equal("", stderr)
   end)
 
   describe("that stops accepting a certificate", function()

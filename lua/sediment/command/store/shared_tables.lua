@@ -82,7 +82,8 @@ function shared_tables.update(command, store, names)
   local is_local = check.is_local(store)
   local life = (is_local and core or require "sediment.kafka.core").life(store)
   if life.closed or life.readonly then return end
-  if names == "all" then
+  local is_all = names == "all"
+  if is_all then
     names = is_local and (store:topics() or {})
       or require("sediment.kafka.table.snapshots").saved_topics(store)
   end
@@ -94,7 +95,8 @@ function shared_tables.update(command, store, names)
     if is_local or not transient.is_outage(code) then
       message, code = select(2, errors.catch(update, store, name))
     end
-    if message and code ~= "unknown_topic" and code ~= "readonly" then
+    local is_foreign = is_all and code == "unauthorized" -- Programs can share a state directory.
+    if message and code ~= "unknown_topic" and code ~= "readonly" and not is_foreign then
       local warning = "warning: the shared table of '%s' lags behind its topic until a program "
         .. "updates it: %s"
       warnings[#warnings + 1] = warning:format(name, message)
