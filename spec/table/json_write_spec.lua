@@ -20,6 +20,18 @@ describe("the JSON encoder", function()
     rejects(strict, { "\255" }, "not UTF-8")
   end)
 
+  it("honors encode_escape_forward_slash(false) of OpenResty's lua-cjson", function()
+    -- That setting changes every instance of the module.
+    local function new()
+      local instance = cjson.new()
+      local escaping = instance.encode
+      function instance.encode(value) return (escaping(value):gsub("\\/", "/")) end
+      return instance
+    end
+    local _, plain = json.new { new = new }
+    assert.equal('{"a/b":"c/d"}', plain { ["a/b"] = "c/d" })
+  end)
+
   it("writes values of any size", function()
     for size = 2030, 2060 do
       local value = { ("a"):rep(size), 12.5, ("\1\n"):rep(size), { true } }

@@ -24,7 +24,7 @@ enum { BUFFER = 2, MEMO }; /* stack indexes */
 #define PROXY "the table has __pairs, which is not used; copy its members to a plain table"
 
 typedef struct options {
-  bool is_strict, keeps_floats, is_private, has_array_mt;
+  bool is_strict, keeps_floats, is_private, has_array_mt, keeps_slashes;
 } options;
 
 typedef struct writer {
@@ -77,7 +77,7 @@ static const char ESCAPES[256] = {
 static void put_escape(writer *w, unsigned char c) {
   static const char HEX[] = "0123456789abcdef";
   const char text[ESCAPE_MAX] = {'\\', ESCAPES[c], '0', '0', HEX[c >> 4], HEX[c & 15]};
-  if (c == '/' && w->options.is_strict) { /* Escaped URLs are hard to read in a dump. */
+  if (c == '/' && w->options.keeps_slashes) {
     put_text(w, "/");
   } else {
     put(w, text, ESCAPES[c] == 'u' ? ESCAPE_MAX : 2);
@@ -354,7 +354,8 @@ int sdml_json_writer(lua_State *L) {
   for (int i = 1; i <= ARGUMENTS; i++) luaL_checktype(L, i, LUA_TTABLE);
   lua_settop(L, ARGUMENTS);
   options chosen = {is_set(L, 1, "is_strict"), is_set(L, 1, "keeps_floats"),
-                    is_set(L, 1, "is_private"), is_set(L, 2, "array_mt")};
+                    is_set(L, 1, "is_private"), is_set(L, 2, "array_mt"),
+                    is_set(L, 2, "keeps_slashes")};
   *(options *)lua_newuserdata(L, sizeof chosen) = chosen;
   lua_replace(L, 1);
   lua_pushcclosure(L, encode, ARGUMENTS);

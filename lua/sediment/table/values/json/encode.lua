@@ -188,6 +188,9 @@ return function(settings)
     array_mt = settings.cjson.array_mt,
     empty_array_mt = settings.cjson.empty_array_mt,
     array_meta = marks.array_meta,
+    -- Escaped URLs are hard to read in a dump. OpenResty's encode_escape_forward_slash changes
+    -- every instance of its module.
+    keeps_slashes = settings.is_strict or settings.cjson.encode "/" == '"/"',
   }
   function rules.spell(e, value, parent, key)
     e.settings = settings
