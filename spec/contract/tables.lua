@@ -182,6 +182,20 @@ it("hide expired keys, and keep the deadline in a header", function()
   end
 end)
 
+it("set sediment.due with the option delay of put, and have the value at once", function()
+  local topic, _, name = compacted()
+  local now = require("sediment").now()
+  local store = contract.open { clock = function() return now end }
+  for _, options in ipairs { {}, { shared = true } } do
+    local state = assert(store:table(name, options))
+    local offset = assert(state:put("k", "v", { delay = "5m" }))
+    local record = support.collect(topic:records { from = offset })[1]
+    assert.same({ { "sediment.due", ("%.0f"):format(now + 300000) } }, record.headers)
+    assert.equal("v", state:get "k")
+    assert(state:close())
+  end
+end)
+
 describe("report an expiry before a put with an earlier timestamp", function()
   local function changes(watcher, of, last)
     local seen = ""
