@@ -243,7 +243,8 @@ describe("sediment apply", function()
   end)
 
   it("tells which topic it failed at", function()
-    assert.same({ nil, "there is no topic 'b'; create it with store:topic(name, {})", "unknown_topic" },
+    local message = "there is no topic 'b'; create it with store:topic(name, {})"
+    assert.same({ nil, message, "unknown_topic" },
       { plan.perform(open(), { kind = "alter", name = "b", set = {} }) })
   end)
 

@@ -64,7 +64,8 @@ describe("a store on a Kafka cluster refuses", function()
   -- -------------------------------------------------------------------------------------------------------------------------- messages
 
   it("says what is wrong in the words of a store in a folder, or what to do", function()
-    fails("there is no topic 'none'; create it with store:topic(name, {})", "unknown_topic", store:topic "none")
+    fails("there is no topic 'none'; create it with store:topic(name, {})", "unknown_topic",
+      store:topic "none")
     fails("there is no topic of that name", "unknown_topic", store:delete_topic "none")
     fails("there is no consumer group 'none'", "not_found", store:group "none")
     fails("there is no consumer group of that name", "not_found", store:delete_group "none")
