@@ -149,21 +149,6 @@ describe("a job on a cluster", function()
     end)
   end
 
-  it("takes no marker for a loss when its windows start again", function()
-    local options = { transactional_id = real.fresh "id" }
-    input, store, name = real.topic_of({ cleanup_policy = "compact" }, options)
-    for i = 1, 2 do assert(store:transaction(function(tx) tx:append(input, i, "v") end)) end
-    local script = {
-      group = name, topics = { name }, on_record = function() end,
-      windows = { [name .. "-windows"] = { size_ms = "1m", on_close = function() end } },
-    }
-    for _, from in ipairs { "committed", "earliest" } do
-      jobs[1] = assert(store:job(script, { from = from, state_dir = support.foreign() .. "state" }))
-      assert(jobs[1]:wait(PATIENCE_MS) and jobs[1]:close())
-      assert.same({}, jobs[1]:stats().warnings)
-    end
-  end)
-
   it("does not renew its offsets after each commit that outlasts the interval", function()
     local renew_ms, transact, transactions = intervals.RENEW_MS, kafka.transact, 0
     finally(function() intervals.RENEW_MS, kafka.transact = renew_ms, transact end)

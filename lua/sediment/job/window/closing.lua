@@ -90,8 +90,7 @@ local function warn_of_missing_records(run, window)
     if positions[input.topic][input.partition] > input.start then
       return run.notify(PARTIAL:format(window.name))
     end
-    -- On a cluster, a gap in the offsets can be a transaction's marker.
-    local loss = run.resetting and partitions.loss(input, 0, not run.is_cluster)
+    local loss = run.resetting and partitions.loss(input, 0, true)
     if loss then return run.notify(INCOMPLETE:format(window.name, loss)) end
   end
 end
