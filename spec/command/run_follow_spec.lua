@@ -75,6 +75,26 @@ describe("sediment run --follow", function()
     assert.is_nil(commands.committed())
   end)
 
+  it("deletes no old record that it has yet to handle when it fails", function()
+    local topic = commands.fill(3, { retention_ms = "1h" })
+    assert(topic:roll() and store:maintain() and store:close())
+    commands.write 'return { topics = { "t" }, on_record = function() error "a typo" end }'
+    assert.equal(1, (select(3, commands.run("--follow", "-q"))))
+    assert.equal(0, support.open(directory .. "/store"):topic("t"):earliest())
+  end)
+
+  it("maintains the store once a job with windows has handled its backlog", function()
+    commands.fill(3, { retention_ms = -1 })
+    commands.write [[return { topics = { "t" }, on_record = function() end,
+      windows = { w = { size_ms = "1m", on_close = function() end } } }]]
+    local pipe, pid = follow()
+    local deadline = os.time() + 60
+    while not core.store_status(store).maintained and os.time() < deadline do core.sleep_ms(10) end
+    local status = core.store_status(store)
+    stop(pipe, pid)
+    assert.is_true(status.maintained)
+  end)
+
   for flag, is_maintained in pairs { ["--from=earliest"] = true, ["--no-commit"] = false } do
     it("maintains the store only if it commits: " .. flag, function()
       commands.fill(1, { retention_ms = -1 })

@@ -1,6 +1,7 @@
 -- Drives the runs of job/runner.lua on the caller's thread, as `sediment run` does.
 local ScriptFile = require "sediment.job.script_file"
 local check = require "sediment.base.check"
+local ends = require "sediment.job.input.ends"
 local errors = require "sediment.base.errors"
 local runner = require "sediment.job.runner"
 
@@ -19,6 +20,11 @@ local function recover(run, message, code)
   if not continues then errors.fail(runner.RESTART, message) end
 end
 
+local function has_handled_backlog(run)
+  run.backlog_ends = run.backlog_ends or ends.of(run.source.topics)
+  return run:is_settled() and ends.distance(run.backlog_ends, run.source:positions()) == 0
+end
+
 -- Returns whether the run continues.
 local function step(run)
   local host = run.host
@@ -28,6 +34,7 @@ local function step(run)
     recover(run, message, code)
   elseif not run.recovers_at then
     host.retry:succeed()
+    if host.on_caught_up and catch(has_handled_backlog, run) then host.on_caught_up() end
     return continues
   end
   if not host.should_stop() then return true end

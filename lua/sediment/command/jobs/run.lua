@@ -4,6 +4,7 @@ local Retry = require "sediment.scheduler.retry"
 local overdue = require "sediment.command.store.overdue"
 local pause = require "sediment.command.terminal.pause"
 local sediment = require "sediment"
+local check = require "sediment.base.check"
 local core = require "sediment.core"
 local arguments = require "sediment.command.options.arguments"
 local impact = require "sediment.command.terminal.impact"
@@ -78,6 +79,19 @@ local function describe(record)
   return ("%s-%d@%.0f, key %s"):format(text.escaped(record.topic), record.partition, record.offset, key)
 end
 
+-- Retention must not overtake a job that starts with a backlog of old records. So maintenance waits
+-- for that to be handled, unless the disk is full. A second handle adds it to the open store.
+local function maintain_later(self, host, path)
+  function host.on_caught_up()
+    self.maintainer = sediment.open(path, { create = false })
+    if self.maintainer then host.on_caught_up = nil end
+  end
+  function host.sleep(ms)
+    if host.on_caught_up and host.retry.code == "disk_full" then host.on_caught_up() end
+    pause(ms)
+  end
+end
+
 local function host_of(self, given)
   local host = { clock = run.clock, should_stop = core.caught_signal, flush_output = output.flush, describe = describe }
   host.confirm_appends, host.has_failed_append, host.catches_signals = pending.confirm_all, pending.has_unconfirmed_failure, true
@@ -103,6 +117,8 @@ local function host_of(self, given)
     host.retry, host.sleep = Retry.new("job", host.notify, self.store), pause
     host.forget_appends = pending.forget_failures
     function host.will_retry(message) return not core.caught_signal() and host.retry:is_transient(message) end
+    local maintains = not given.no_commit and check.is_local(self.store)
+    if maintains then maintain_later(self, host, stores.path(given)) end
   end
   return host
 end
@@ -124,6 +140,7 @@ local function perform(self, given)
     store = self.store, partition = given.partition, open_partition = sediment.open_partition, group = group,
     from = given.from, follow = given.follow, keep_state = given.keep_state, state_dir = given.state_dir, locks = {},
   }, host_of(self, given))
+  if self.maintainer then self.maintainer:close() end
   if self.progress then self.progress:erase() end
   if not report and code ~= "signal" then return nil, message, code end
   if report then self.progress:finish(last_words(self, report, group)) end
@@ -163,6 +180,10 @@ function run.execute(given)
     print(...)
   end, stores.configs(given))
   if not self.script then return nil, message end
+  if given.no_commit and self.script.is_declared then
+    return nil, "--no-commit cannot be used with a script that declares tables or windows; " ..
+      "try it on a copy of the store, from `sediment backup`", "usage"
+  end
   if given.no_commit and self.script.exactly_once then
     text.complain("sediment run", "warning: --no-commit turns exactly_once off: the script still writes its output, " ..
       "and the next run writes it again")
@@ -177,7 +198,6 @@ function run.execute(given)
   if given.partition then return over_partition(self, given) end
   local function on_readonly() text.complain("sediment run", "no write access: the store is opened read-only") end
   local options = { appends_to = "all", on_readonly = given.no_commit and not self.script.dead_letter and on_readonly }
-  options.maintains = given.follow and not given.no_commit
   if self.script.exactly_once then options.transactional_id = runner.transactional_id(given.group or self.script.group) end
   if self.script.exactly_once and not self.script.checkpoint then options.state_dir = given.state_dir end
   return stores.with(given, options, function(store) return over_store(self, store, given) end)

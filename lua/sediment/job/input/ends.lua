@@ -47,19 +47,25 @@ function ends.reached(goal, positions)
   return true
 end
 
---- The offsets from the positions to the ends of the topics.
----@param topics table<string, sediment.topic>
+--- The offsets from the positions to the goal, in the partitions that have a position.
+---@param goal sediment.job.offsets
 ---@param positions sediment.job.offsets
 ---@return integer
-function ends.lag(topics, positions)
+function ends.distance(goal, positions)
   local lag = 0
-  for name, log_ends in pairs(ends.of(topics)) do
+  for name, log_ends in pairs(goal) do
     for p, position in pairs(positions[name] or NONE) do
       lag = lag + math.max(0, (log_ends[p] or 0) - position)
     end
   end
   return lag
 end
+
+--- The offsets from the positions to the ends of the topics.
+---@param topics table<string, sediment.topic>
+---@param positions sediment.job.offsets
+---@return integer
+function ends.lag(topics, positions) return ends.distance(ends.of(topics), positions) end
 
 --- Adds a group's committed offsets for the partitions that `known` lacks, and returns that.
 ---@param store sediment.store
