@@ -92,6 +92,26 @@ describe("an exactly-once job", function()
     assert.matches("count records twice", (select(2, commands.run "--from=earliest")))
   end)
 
+  it("rejects --no-commit for a script with declared tables", function()
+    commands.fill(1)
+    commands.write 'return { topics = { "t" }, tables = { a = {} }, on_record = error }'
+    local _, message, status = commands.run "--no-commit"
+    assert.equal(2, status)
+    assert.matches("declares tables", message)
+  end)
+
+  it("runs its top-level code once if it starts again before any record", function()
+    commands.fill(1)
+    commands.write [[print "loaded"
+      return { topics = { "t" }, tables = { a = {} },
+        on_record = function(r, db) assert(db.a:incr(r.key, 1, { init = 0 })) end }]]
+    assert.equal("loaded\n", (commands.run()))
+    assert(store:delete_topic "a")
+    local printed, message = commands.run()
+    assert.matches("starting again", message)
+    assert.equal("loaded\n", printed)
+  end)
+
   it("warns that --no-commit does not hold back its output", function()
     write(COUNT)
     assert.matches("warning: %-%-no%-commit", (select(2, commands.run "--no-commit")))

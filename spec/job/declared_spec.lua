@@ -133,6 +133,12 @@ describe("a script that declares its state", function()
       end)
     end
 
+    it("warns of a table with records that its group has not written", function()
+      fill "a=1"
+      assert(drain(script()) and drain(script { group = "renamed" }, { from = "earliest" }))
+      assert.matches("'sums' still has the records of earlier runs", fixture.log)
+    end)
+
     it("rebuilds it after missed deletions", function()
       assert(input:alter { cleanup_policy = "compact" })
       local copy = script { on_record = function(r, db) assert(db.sums:put(r.key, r.value)) end }

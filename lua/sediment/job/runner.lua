@@ -57,6 +57,7 @@ local REDELIVERED = "the records since the last commit are delivered again by th
 ---@field will_retry? fun(message: string): boolean it continues after that failure
 ---@field retry? sediment.retry for job/loop.lua, with the next two
 ---@field sleep? fun(ms: integer) ends early if the host stops
+---@field on_caught_up? fun() the run has handled the records that existed when it began
 ---@field forget_appends? fun() those that have failed, since a new run repeats their records
 ---@field watch_records? fun(on_record: function): function wraps the script's function
 ---@field catches_signals? boolean the process is the job's, so a debug hook may end a wait
@@ -86,7 +87,7 @@ local REDELIVERED = "the records since the last commit are delivered again by th
 ---@field commit_bytes? integer|false
 ---@field handles? sediment.job.handles
 ---@field has_returned_failure? boolean
----@field emptied? { from: any } the last run has emptied the declared tables
+---@field emptied? { from: any, names: table<string, true> } the last run has emptied these tables
 
 --- One run of a job. After a method has raised a failure, close it unless `recover` returns true.
 --- After a transient failure or the code RESTART, a new run follows with its `next_options`.

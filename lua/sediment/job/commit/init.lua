@@ -97,9 +97,11 @@ end
 -- The script must not see the old contents of its declared tables, so a run of its own empties
 -- them. Its commits still say that the job is starting again, and the next run calls `init`.
 local function empty_tables(run, from)
+  local names = {}
+  for _, name in ipairs(declared.to_empty(run)) do names[name] = true end
   run.output:reset(function() declared.empty(run) end)
   committer.commit(run)
-  run.emptied, run.is_script_current = { from = from }, true
+  run.emptied, run.is_script_current = { from = from, names = names }, true
   errors.fail(committer.RESTART, "the tables were emptied")
 end
 
@@ -146,6 +148,8 @@ function committer.needs_new_run(run, message, code)
   local reason = output and output:find_lost_topic(code)
   if not reason and output and output.retry_at then return true end
   run.interruption = reason or code == "resync" and message or nil
+  -- Before it has resumed, the script has done no more than in a run with --from.
+  if run.interruption and not run.on_record then run.is_script_current = true end
   return run.interruption ~= nil
 end
 
