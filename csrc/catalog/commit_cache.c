@@ -69,7 +69,6 @@ static void decode_value(const sdm_record *r, sdm_group_commit *out) {
   take(&in, metadata_size);
   take(&in, 8); /* the time */
   if (version >= FLEXIBLE_VALUE) take_tags(&in, out);
-  if (out->is_permanent && metadata_size == 0) out->names_floor = true;
   if (!in.overrun && version <= FLEXIBLE_VALUE && offset <= INT64_MAX) {
     out->committed = (int64_t)offset;
   }

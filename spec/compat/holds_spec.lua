@@ -6,14 +6,15 @@ local support = require "support"
 local HOUR = 3600000
 local WRITTEN = 1700000000000 + 9 * 24 * HOUR
 
--- In release 0.5.0, neither a consumer nor an exactly-once job saves the purge floor in a tag.
-local function remove_floor(store, group, is_job)
+-- In release 0.5.0, neither a consumer nor a job with a state saves the purge floor in a tag.
+local function remove_floor(store, group, case)
   local topic = assert(store:topic "__consumer_offsets")
   for _, key, value in topic:records() do
     if key == offsets.key(group, group, 0) then
       local commit = offsets.decode_value(value)
       commit.read_under = nil
-      if is_job then commit.permanent, commit.metadata = true, "checkpoint none" end
+      commit.permanent = case:find "job" ~= nil
+      if case:find "exactly" then commit.metadata = "checkpoint none" end
       return assert(topic:append(key, offsets.value(commit)))
     end
   end
@@ -25,6 +26,7 @@ describe("holds-5", function()
 
   for case, is_held in pairs {
     missed = false, begun = true, ["begun by 0.5.0"] = true, ["begun by a job of 0.5.0"] = true,
+    ["begun by an exactly-once job of 0.5.0"] = true,
   } do
     it("holds a new tombstone only if the group has missed none: " .. case, function()
       local name = case:match "%a+"
@@ -32,7 +34,7 @@ describe("holds-5", function()
       local extract = "tar --warning=no-timestamp -xzf spec/compat/data/holds-5.tar.gz -C '%s'"
       assert.equal(0, disk.run(extract:format(directory)))
       local store = support.open(directory .. "store", { clock = function() return now end })
-      if case ~= name then remove_floor(store, name, case:find "job") end
+      if case ~= name then remove_floor(store, name, case) end
       assert(assert(store:kv(name)):delete "b")
       for _ = 1, 8 do
         now = now + HOUR
