@@ -31,6 +31,9 @@ local semaphore = require "ngx.semaphore"
 local vm = require "resty.sediment.vm"
 local wakeups = require "resty.sediment.wakeups"
 
+-- Otherwise a worker would load the dict from files that an installation may have replaced.
+if ngx.get_phase() == "init" then require "resty.sediment.dict" end
+
 local function condition()
   local posts = assert(semaphore.new())
   return {
