@@ -50,6 +50,25 @@ describe("resty.sediment over a cluster", function()
     assert.equal("", nginx:errors())
   end)
 
+  it("replaces the threads that could not load Sediment", function()
+    start { workers = 1 }
+    assert.equal("true 0", run [[
+      local function count_failures()
+        local threads, failures = {}, 0
+        for i = 1, 20 do threads[i] = ngx.thread.spawn(pcall, topic.latest, topic) end
+        for _, thread in ipairs(threads) do
+          local _, ok, offset = ngx.thread.wait(thread)
+          if not (ok and offset) then failures = failures + 1 end
+        end
+        return failures
+      end
+      local path = package.path
+      package.path = "/nowhere/?.lua"
+      local has_failed = count_failures() > 0
+      package.path = path
+      return tostring(has_failed) .. " " .. count_failures()]])
+  end)
+
   it("logs a config that shortens a topic's retention", function()
     assert(topic:alter { cleanup_policy = "delete", retention_ms = "2d" })
     start { workers = 1 }

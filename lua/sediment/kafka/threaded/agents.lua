@@ -26,6 +26,7 @@ local function new(scheduler, path, options, timeout_ms)
   return setmetatable({
     scheduler = scheduler, path = path, options = options, timeout_ms = timeout_ms,
     common = {}, own = {},                -- agents for what is short; name -> { agent =, users = }
+    starting = {},                        -- agent -> the ticket of its first task
     stalls = Stalls.new(),
     last_number = 0,                      -- of what agents keep for us
   }, Agents)
@@ -38,12 +39,27 @@ local function start(self)
   local agent, message, code = core.agent(package.path, package.cpath, self.scheduler.poller:open())
   local begun
   if agent then begun, message, code = core.ask(agent, nil, "begin", self.path, self.options) end
+  if begun then self.starting[agent] = begun end
   return begun and agent, message, code
+end
+
+-- A thread cannot load Sediment while another release is installed, but a later one may.
+local function stop_if_not_loaded(self, agent)
+  local ticket = self.starting[agent]
+  if not ticket or core.load(agent) > 0 then return false end
+  self.starting[agent] = nil
+  local is_answered, has_loaded = pcall(core.answer, ticket) -- It raises an error after a fork.
+  if has_loaded or not is_answered then return false end
+  core.stop(agent, 0)
+  return true
 end
 
 -- One that has nothing to do; else one more, while there may be; else the one with least. A stalled
 -- one gets only the requests of its topic, unless there is no other.
 local function least_busy(self, topic)
+  for i = #self.common, 1, -1 do
+    if stop_if_not_loaded(self, self.common[i]) then table.remove(self.common, i) end
+  end
   local best, least, usable = self.common[1], math.huge, 0
   for _, agent in ipairs(self.common) do
     local stalled_on = self.stalls:topic_of(agent)
@@ -164,7 +180,8 @@ end
 
 -- An agent of that name, made when it is missing, and how many things it keeps.
 local function own_agent(self, name)
-  if self.own[name] then return self.own[name] end
+  local own = self.own[name]
+  if own and not stop_if_not_loaded(self, own.agent) then return own end
   local agent, message, code = start(self)
   if not agent then return nil, message, code end
   self.own[name] = { agent = agent, users = 0 }
@@ -190,6 +207,7 @@ local function drop(self, place)
   place.own.users = place.own.users - 1
   if place.own.users > 0 then return end
   if self.own[place.name] == place.own then self.own[place.name] = nil end
+  self.starting[place.agent] = nil
   core.stop(place.agent, 0)
 end
 
@@ -232,7 +250,7 @@ function Agents:stop(ms)
   self.is_stopped = true
   for _, agent in ipairs(self.common) do core.stop(agent, ms) end
   for _, own in pairs(self.own) do core.stop(own.agent, ms) end
-  self.common, self.own = {}, {}
+  self.common, self.own, self.starting = {}, {}, {}
 end
 
 return { new = new, LATE = LATE, CUT_OFF = CUT_OFF }
