@@ -55,7 +55,8 @@ describe("resty.sediment over a cluster", function()
     assert.equal("true 0", run [[
       local function count_failures()
         local threads, failures = {}, 0
-        for i = 1, 20 do threads[i] = ngx.thread.spawn(pcall, topic.latest, topic) end
+        local function call() return pcall(topic.latest, topic) end
+        for i = 1, 20 do threads[i] = ngx.thread.spawn(call) end
         for _, thread in ipairs(threads) do
           local _, ok, offset = ngx.thread.wait(thread)
           if not (ok and offset) then failures = failures + 1 end
