@@ -43,7 +43,7 @@ local function start(self)
   return begun and agent, message, code
 end
 
--- A thread cannot load Sediment while another release is installed, but a later one may.
+-- A thread cannot load Sediment without a free descriptor, or while another release is installed.
 local function stop_if_not_loaded(self, agent)
   local ticket = self.starting[agent]
   if not ticket or core.load(agent) > 0 then return false end
