@@ -139,6 +139,19 @@ describe("a script that declares its state", function()
       assert.matches("'sums' still has the records of earlier runs", fixture.log)
     end)
 
+    it("stops instead if the table was loaded before the job wrote it", function()
+      assert(input:alter { cleanup_policy = "compact" } and store:kv("sums"):put("stock", "9"))
+      local copy = script { on_record = function(r, db) assert(db.sums:put(r.key, r.value)) end }
+      fill "a=1"
+      assert(drain(copy) and input:append("a", nil))
+      fill "c=3"
+      support.purge(input)
+      fails("policy", "records that the job has not written", copy)
+      assert.same({ a = "1", stock = "9" }, contents "sums")
+      assert(drain(copy, { from = "earliest" }))
+      assert.same({ c = "3" }, contents "sums")
+    end)
+
     it("rebuilds it after missed deletions", function()
       assert(input:alter { cleanup_policy = "compact" })
       local copy = script { on_record = function(r, db) assert(db.sums:put(r.key, r.value)) end }

@@ -131,7 +131,7 @@ end
 ---@param script table
 ---@param name string
 ---@return boolean
-local function is_emptied(script, name)
+function declared.is_emptied(script, name)
   local options = (script.tables or NONE)[name]
   if not options or options.keep then return false end
   for _, input in ipairs(script.reads) do
@@ -143,7 +143,7 @@ end
 -- Whether the job can write a topic again without repeating some of its results.
 local function is_rebuilt(script, name)
   local windows = script.windows or NONE
-  if (script.tables or NONE)[name] then return is_emptied(script, name) end
+  if (script.tables or NONE)[name] then return declared.is_emptied(script, name) end
   if windows[name] or windows[name:match "^(.*)%.late$"] then return true end
   return name == script.dead_letter or not script.has_store -- It could not write that any more.
 end
@@ -172,7 +172,7 @@ function declared.to_empty(run)
   local names = {}
   if not (run.script.is_declared and run.resetting) or run.options.emptied then return names end
   for _, name in ipairs(check.sorted_keys(run.storage.record.outputs)) do
-    if is_emptied(run.script, name) then names[#names + 1] = name end
+    if declared.is_emptied(run.script, name) then names[#names + 1] = name end
   end
   return names
 end

@@ -84,6 +84,7 @@ end
 function Positions:loss(saved)
   if saved.incomplete_log then
     return "it was kept after input records had been removed, or it includes a former input"
+      .. " or records that the job has not written"
   end
   for topic, positions in pairs(saved.positions) do
     local existing = existing_partitions(self, topic)

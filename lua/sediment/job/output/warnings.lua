@@ -39,6 +39,16 @@ function output_warnings.may_have_records(topic, is_cluster)
   return errors.catch(has_records, topic, is_cluster) ~= false
 end
 
+--- Unlike that, it is false in an outage. A job that may not read its output fails only after it
+--- has seen offsets in use.
+---@param topic sediment.topic
+---@param is_cluster boolean
+---@return boolean
+function output_warnings.has_records(topic, is_cluster)
+  local found, _, code = errors.catch(has_records, topic, is_cluster)
+  return found or code == "unauthorized"
+end
+
 local function is_default_input(script, name)
   if script.from then return false end
   for _, input in ipairs(script.reads) do
@@ -60,10 +70,9 @@ local function check_first_output(output, target)
   local run = output.run
   if is_default_input(run.script, target.name) then run.notify(IS_INPUT:format(target.name)) end
   local warning = repetition_warning(output, target)
-  if not warning then return end
-  -- A job that may not read its output fails only after it has seen offsets in use.
-  local found, _, code = errors.catch(has_records, target.topic, run.is_cluster)
-  if found or code == "unauthorized" then run.notify(warning) end
+  if warning and output_warnings.has_records(target.topic, run.is_cluster) then
+    run.notify(warning)
+  end
 end
 
 --- Returns a function to call before and after each transaction.
