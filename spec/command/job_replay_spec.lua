@@ -100,11 +100,25 @@ describe("an exactly-once job", function()
     assert.matches("declares tables", message)
   end)
 
+  it("gets a fresh script if it starts again after init has read its declared tables", function()
+    commands.fill(1)
+    commands.write [[local n
+      return { topics = { "t" }, tables = { a = {}, b = {} },
+        init = function(db) n = n or db.a:get "n" or 0 end,
+        on_record = function(_, db) assert(db.a:put("n", n + 1) and db.b:put("k", "")) end }]]
+    commands.run()
+    assert(store:delete_topic "b")
+    assert.matches("starting again", (select(2, commands.run())))
+    assert.equal("1", store:kv("a"):get "n")
+  end)
+
   it("runs its top-level code once if it starts again before any record", function()
     commands.fill(1)
     commands.write [[print "loaded"
-      return { topics = { "t" }, tables = { a = {} },
-        on_record = function(r, db) assert(db.a:incr(r.key, 1, { init = 0 })) end }]]
+      local a
+      return { topics = { "t" }, exactly_once = true, checkpoint = false,
+        init = function(_, own) a = assert(own:kv "a") end, on_reset = function() end,
+        on_record = function(r) assert(a:incr(r.key, 1, { init = 0 })) end }]]
     assert.equal("loaded\n", (commands.run()))
     assert(store:delete_topic "a")
     local printed, message = commands.run()

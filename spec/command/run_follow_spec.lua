@@ -75,13 +75,15 @@ describe("sediment run --follow", function()
     assert.is_nil(commands.committed())
   end)
 
-  it("deletes no old record that it has yet to handle when it fails", function()
-    local topic = commands.fill(3, { retention_ms = "1h" })
-    assert(topic:roll() and store:maintain() and store:close())
-    commands.write 'return { topics = { "t" }, on_record = function() error "a typo" end }'
-    assert.equal(1, (select(3, commands.run("--follow", "-q"))))
-    assert.equal(0, support.open(directory .. "/store"):topic("t"):earliest())
-  end)
+  for _, fields in ipairs { "on_record = error", "on_record = type, on_commit = error" } do
+    it("deletes no old record that it has not committed: " .. fields, function()
+      local topic = commands.fill(3, { retention_ms = "1h" })
+      assert(topic:roll() and store:maintain() and store:close())
+      commands.write(('return { topics = { "t" }, %s }'):format(fields))
+      assert.equal(1, (select(3, commands.run("--follow", "-q"))))
+      assert.equal(0, support.open(directory .. "/store"):topic("t"):earliest())
+    end)
+  end
 
   it("maintains the store once a job with windows has handled its backlog", function()
     commands.fill(3, { retention_ms = -1 })

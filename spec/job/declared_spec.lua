@@ -139,6 +139,14 @@ describe("a script that declares its state", function()
       assert.matches("'sums' still has the records of earlier runs", fixture.log)
     end)
 
+    it("does not warn of a table that takes several commits to empty", function()
+      local large = script()
+      function large.on_record(r, db) assert(db.sums:incr(r.value:rep(9000), 1, { init = 0 })) end
+      for i = 100, 200 do assert(input:append("k", tostring(i))) end
+      assert(drain(large) and drain(large, { from = "earliest" }))
+      assert.is_nil(fixture.log:match "twice")
+    end)
+
     it("stops instead if the table was loaded before the job wrote it", function()
       assert(input:alter { cleanup_policy = "compact" } and store:kv("sums"):put("stock", "9"))
       local copy = script { on_record = function(r, db) assert(db.sums:put(r.key, r.value)) end }

@@ -20,9 +20,14 @@ local function recover(run, message, code)
   if not continues then errors.fail(runner.RESTART, message) end
 end
 
-local function has_handled_backlog(run)
-  run.backlog_ends = run.backlog_ends or ends.of(run.source.topics)
-  return run:is_settled() and ends.distance(run.backlog_ends, run.source:positions()) == 0
+-- Other members of the group may have some of the partitions.
+local function has_committed_backlog(run)
+  local options, goal = run.options, run.backlog_ends or ends.of(run.source.topics)
+  run.backlog_ends = goal
+  if run.changed or not run:is_settled() then return false end
+  local positions = run.source:positions()
+  if ends.distance(goal, positions) > 0 then return false end
+  return ends.reached(goal, ends.with_commits(options.store, options.group, positions))
 end
 
 -- Returns whether the run continues.
@@ -34,7 +39,7 @@ local function step(run)
     recover(run, message, code)
   elseif not run.recovers_at then
     host.retry:succeed()
-    if host.on_caught_up and catch(has_handled_backlog, run) then host.on_caught_up() end
+    if host.on_caught_up and catch(has_committed_backlog, run) then host.on_caught_up() end
     return continues
   end
   if not host.should_stop() then return true end

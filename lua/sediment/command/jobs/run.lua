@@ -80,15 +80,11 @@ local function describe(record)
 end
 
 -- Retention must not overtake a job that starts with a backlog of old records. So maintenance waits
--- for that to be handled, unless the disk is full. A second handle adds it to the open store.
+-- for that to be committed. A second handle adds it to the open store.
 local function maintain_later(self, host, path)
   function host.on_caught_up()
     self.maintainer = sediment.open(path, { create = false })
     if self.maintainer then host.on_caught_up = nil end
-  end
-  function host.sleep(ms)
-    if host.on_caught_up and host.retry.code == "disk_full" then host.on_caught_up() end
-    pause(ms)
   end
 end
 

@@ -148,8 +148,9 @@ function committer.needs_new_run(run, message, code)
   local reason = output and output:find_lost_topic(code)
   if not reason and output and output.retry_at then return true end
   run.interruption = reason or code == "resync" and message or nil
-  -- Before it has resumed, the script has done no more than in a run with --from.
-  if run.interruption and not run.on_record then run.is_script_current = true end
+  -- With --from too, `init` sees the old tables, unless they are declared.
+  local is_unused = not (run.on_record or run.script.is_declared)
+  if run.interruption and is_unused then run.is_script_current = true end
   return run.interruption ~= nil
 end
 
