@@ -97,7 +97,10 @@ local function host_of(self, given)
     if self.progress then self.progress:erase() end
     text.complain("sediment run", message)
   end
-  local check_retention = overdue.watch(host.notify, given.follow and self.store and stores.path(given) or nil)
+  local path = given.follow and self.store and stores.path(given) or nil
+  local maintains = path and not given.no_commit and self.script.commit_every and check.is_local(self.store)
+  if maintains then maintain_later(self, host, path) end
+  local check_retention = overdue.watch(host.notify, not maintains and path or nil)
   function host.progress(lag)
     self.progress = Progress.new("sediment run", lag, given.quiet)
     self.progress.on_tick = check_retention
@@ -113,8 +116,6 @@ local function host_of(self, given)
     host.retry, host.sleep = Retry.new("job", host.notify, self.store), pause
     host.forget_appends = pending.forget_failures
     function host.will_retry(message) return not core.caught_signal() and host.retry:is_transient(message) end
-    local maintains = not given.no_commit and check.is_local(self.store)
-    if maintains then maintain_later(self, host, stores.path(given)) end
   end
   return host
 end
