@@ -56,7 +56,8 @@ choose_suite() {                          # choose_suite GROUP/DIRECTORY/NAME
     case $1 in
     */kafka/*) return 1 ;;                # See on_broker.
     # These start their own interpreters, or a browser.
-    luajit/nginx/*_spec | luajit/hosts/* | luajit/operations/report_spec) return 1 ;;
+    luajit/nginx/*_spec | luajit/hosts/* | luajit/operations/report_spec | \
+        luajit/compat/live_upgrade_spec) return 1 ;;
     # These spend their time in the C core, which Lua 5.4 and the sanitizers already run them on.
     luajit/recovery/base_offset_spec | luajit/recovery/*damage_spec) return 1 ;;
     # These too, or in the file system.

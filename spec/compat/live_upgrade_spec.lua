@@ -76,8 +76,9 @@ describe("a server under load, installed by " .. (DEBS and "dpkg" or "make"), fu
       workers = WORKERS, environment = "env -u LUA_PATH -u LUA_CPATH -u LUA_INIT", http = http,
       share = installation.share .. "/lua/5.1", lib = installation.lib .. "/lua/5.1",
       specs = scripts.root .. "/spec/compat",
-      lua = [[lua_package_path "%(share)/?.lua;%(share)/?/init.lua;%(specs)/?.lua;;";
-        lua_package_cpath "%(lib)/?.so;;";]],
+      first = DEBS and ";;" or "", -- Debian's resty.core must not hide OpenResty's.
+      lua = [[lua_package_path "%(first)%(share)/?.lua;%(share)/?/init.lua;%(specs)/?.lua;;";
+        lua_package_cpath "%(first)%(lib)/?.so;;";]],
       init_worker = ("require('served_application').start(%q, %d)"):format(directory, first_ms),
       server = "location / { content_by_lua_block { require('served_application').serve() } }",
     }
