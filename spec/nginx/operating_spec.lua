@@ -96,11 +96,7 @@ describe("a server", function()
       assert.equal(nginx.pids[1] .. " 4", nginx:get "/")
       assert(support.open(path):topic("orders"):alter { partitions = 8 })
       nginx:reload()
-      local answer
-      repeat -- The old worker may still answer.
-        answer = nginx:get "/"
-      until answer == nginx.pids[1] .. " 8" or not answer:find " 8$"
-      assert.equal(nginx.pids[1] .. " 8", answer)
+      assert.equal(nginx.pids[1] .. " 8", nginx:get "/")
     end)
   end
 end)

@@ -2,6 +2,7 @@
 --
 -- Each worker writes a line into a FIFO when it has started, and holds it open. Reading the line is how a spec waits for a worker, and the
 -- end of the FIFO is how it waits for the last one to be gone.
+local core = require "sediment.core"
 local disk = require "disk"
 local scripts = require "scripts"
 local support = require "support"
@@ -123,8 +124,24 @@ local function replace(self, n, signal, pid)
   return assert(ok and pids, pids)
 end
 
---- Reads the configuration again, and returns when the new workers have started; the old ones may live on.
-function server:reload() self.pids = replace(self, self.count, "HUP") end
+-- A worker logs this line and closes its listening sockets before it handles another event.
+local function await_shutdown_notice(self, pid, log_offset)
+  local notice = " " .. pid .. "#%d+: gracefully shutting down"
+  for _ = 1, 6000 do
+    if self:log():find(notice, log_offset) then return end
+    core.sleep_ms(10)
+  end
+  error("the old worker " .. pid .. " still accepts requests\n" .. self:errors())
+end
+
+--- Reloads the configuration, and returns when only the new workers accept requests. The old ones
+--- may still be finishing their work.
+function server:reload()
+  local old, log_offset = self.pids, #self:log()
+  self.pids = replace(self, self.count, "HUP")
+  -- The master signals the old workers 100 ms after it has started the new ones.
+  for _, pid in ipairs(old) do await_shutdown_notice(self, pid, log_offset) end
+end
 
 --- Another master with workers of its own takes the place of this one; returns when this one is gone.
 --- Both serve while `meanwhile` runs.

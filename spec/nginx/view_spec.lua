@@ -95,8 +95,7 @@ describe("views in nginx", function()
 
   -- Either worker may get the request, so this also covers `wait` in a standby.
   local function check(version, failing)
-    -- After a reload, an old worker whose job has ended may still take the request.
-    await("the job has caught up", function() return nginx:get "/wait" == "true" end)
+    assert.equal("true", nginx:get "/wait")
     workers(2, ("complete=true failing=%d "):format(failing or 0))
     shop.check(store, version, { complete = true, failing_rows = failing or 0 })
   end
