@@ -106,6 +106,19 @@ describe("a job with views", function()
     end)
   end)
 
+  it("resumes once a retention that was added while it ran is removed", function()
+    local job, topic = assert(store:job(fixture.script(COPY, 1))), store:topic "rows"
+    assert(job:wait())
+    assert(topic:alter { cleanup_policy = "compact,delete", retention_ms = 1000 })
+    assert(topic:delete_records(topic:latest()))
+    service.blocked_ms = 0
+    assert.equal("policy", select(3, job:wait()))
+    assert(topic:alter { cleanup_policy = "compact" })
+    put("rows", { c = 3 })
+    assert(job:wait(60000) and job:close())
+    assert.same({ c = 3 }, rows "v")
+  end)
+
   describe("replaces foreign keys only with from = earliest", function()
     local function check(name)
       fails("policy", ("table '%s' has keys that no view has written"):format(name),

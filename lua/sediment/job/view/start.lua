@@ -23,10 +23,14 @@ local REMOVED = "warning: view %s is no longer in the script, so its rows are st
 
 -- ---- topics ----
 
-local function find_topic(store, name)
+-- Only a job's first run rejects retention. A later one waits until that change is undone.
+local function find_topic(options, name)
+  local store = options.store
   local topic = errors.unless("unknown_topic", store.topic, store, name)
-  if topic then must(retention.require_none(store, name, topic)) end
-  return topic
+  if not topic then return nil end
+  local is_kept, message, code = retention.require_none(store, name, topic)
+  if code == "policy" and options.counts then transient.note(assert(message)) end
+  return must(is_kept and topic, message, code)
 end
 
 -- Only a tombstone tells the job of an expiry, and a short program may end before any maintenance.
@@ -46,8 +50,8 @@ function start.prepare(script, options, host)
   local from = check.keyword(options.from or "committed")
   if from ~= "committed" and from ~= "earliest" then errors.fail("usage", ONLY_EARLIEST) end
   for _, name in ipairs(script.reads) do
-    if script.views[name] then find_topic(store, name .. MEMO) end
-    local topic = find_topic(store, name)
+    if script.views[name] then find_topic(options, name .. MEMO) end
+    local topic = find_topic(options, name)
     if not (topic or script.views[name]) then missing = missing or name end
     has_expiry = has_expiry or topic and must(topic:config())["key.expiry"]
   end
