@@ -159,6 +159,31 @@ describe("views under traffic", function()
     assert.equal(from, store:topic "cards":latest())
   end)
 
+  it("keep a row that changes before the view that it reads has its new keys", function()
+    fill("players", "RED")
+    put("fans", { ana = { team = "RED" }, bo = { team = "RED" } })
+    local reach = once_at {}
+    local function views(name)
+      return {
+        teams = { from = "players", sum = function(team, view)
+          reach(view.key)
+          view:emit(name(team), 1)
+        end },
+        cards = { from = "fans", with = { "teams" }, map = function(fan, view)
+          return (view:get("teams", name(fan.team)) or {}).count
+        end },
+      }
+    end
+    build(views(tostring), 1)
+    local from = store:topic "cards":latest()
+    reach = once_at { [key_of(1)] = function()
+      put("fans", { ana = { team = "RED", seen = 1 }, bo = { team = "BLUE" } })
+    end }
+    build(views(string.lower), 2)
+    assert.same({ ana = ROWS }, rows "cards")
+    assert.equal(from + 1, store:topic "cards":latest())
+  end)
+
   it("stop at a typo even if all rows were written since the start", function()
     fill("orders", 1)
     put("rates", { EUR = { price = 1 } })

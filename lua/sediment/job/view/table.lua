@@ -66,6 +66,19 @@ local function has_results(self, id, facts)
   return self.old_kind == "map" and self.out:get(id) ~= nil
 end
 
+-- A join can find nothing only because the other view still has the old script's rows. The row then
+-- keeps its results until this view's rebuild, which comes later.
+local function is_early_join(self, call, old)
+  if call.value or call.length == 0 or not has_results(self, call.id, old) then return false end
+  for i = 1, call.length, 2 do
+    if call.facts[i] ~= "k" then return false end
+  end
+  for _, input in ipairs(self.upstream) do
+    if input.phases and input.old_kind then return true end
+  end
+  return false
+end
+
 -- The old facts may be those of another kind of view.
 local function take_back(self, facts, call, is_rebuild)
   for _, word, key in next_fact, facts, 1 do
@@ -115,6 +128,7 @@ function View:refresh(id, is_rebuild, text)
   if text and not failure then self.has_succeeded = true end
   local is_in_view = failure and (self.feeds_old_view or has_results(self, id, old))
   if is_in_view and failures.is_postponed(self, "row", id, failure, is_rebuild) then return end
+  if self.old_kind and is_early_join(self, call, old) then return end
   if failure or self.failing > 0 then failures.set(self, "row/" .. id, failure) end
   write_results(self, call)
   local facts = memo.format_facts(call.facts, call.length)
