@@ -47,6 +47,11 @@ for _, case in ipairs {
       assert.equal("views ok\n", (output:gsub("[^\n]*comparing the views with all rows\n", "")))
     end)
 
+    it("resumes a rebuild once the row that has stopped it is corrected", function()
+      local words = ("spec/hosts/scenarios.lua %s %s corrected_rows"):format(loop, support.path())
+      assert.matches("; stopped\n.*corrected_rows ok\n$", run(lua, words))
+    end)
+
     for _, name in ipairs(QUEUE_SCENARIOS) do
       it("passes the scenario " .. name, function()
         local output = run(lua,

@@ -64,4 +64,30 @@ function scenarios.views(c)
   assert(job:close())
 end
 
+-- Rows that have turned bad between two scripts stop the second, as a typo would.
+function scenarios.corrected_rows(c)
+  local function open(name) return assert(c.store:kv(name, { format = "json" })) end
+  local function start(schema)
+    return assert(c.store:job { group = "g", schema = schema, format = "json", views = {
+      prices = { from = "orders", with = { "rates" }, map = function(amount, view)
+        return amount * view:get("rates", "EUR")
+      end },
+    } })
+  end
+  local orders, rates = open "orders", open "rates"
+  assert(orders:put("a", 2) and rates:put("EUR", 3))
+  local job = start(1)
+  assert(job:wait() and job:close())
+  assert(orders:put("a", "n/a") and rates:delete "EUR")
+  job = start(2)
+  equal("script", select(3, job:wait()))
+  assert(orders:put("a", 5) and rates:put("EUR", 4))
+  for _ = 1, 2000 do
+    if job:stats().state ~= "failed" then break end
+    c.sleep(10)
+  end
+  assert(job:wait() and job:close())
+  equal(20, open "prices":get "a")
+end
+
 return scenarios

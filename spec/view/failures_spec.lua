@@ -94,6 +94,17 @@ describe("a view", function()
       assert.equal(1, assert(fixture.drain(typo, { from = "earliest" })).failing_rows)
       assert.same({ b = 4 }, rows "v")
     end)
+
+    it("stays readable if a changed script fails on all rows of another input", function()
+      put("rows", { a = { n = 1 } })
+      put("others", { x = { m = 1 }, y = { m = 2 } })
+      build({ v = VIEWS.v }, "1")
+      local moved = fixture.script({ v = { from = "others", map = VIEWS.v.map } }, "2")
+      for _ = 1, 2 do fixture.fails("script", "view v, row 'x'.*would empty the view", moved) end
+      assert.same({ a = 1 }, rows "v")
+      put("others", { y = { n = 2 } })
+      assert.same({ 1, { y = 2 } }, { assert(fixture.drain(moved)).failing_rows, rows "v" })
+    end)
   end)
 
   it("explains each misuse of emit, get and return", function()

@@ -144,6 +144,7 @@ local REDELIVERED = "the records since the last commit are delivered again by th
 ---@field pause_at number when the current step must end
 ---@field recovers_at? integer after `recover`: the count of records at which it has recovered
 ---@field has_lasting_failure? boolean the script has raised an error of its own
+---@field can_resume? fun(): boolean with views: whether the row of that error has been corrected
 ---@field is_script_current? boolean it has ended with all that the script has done committed
 ---@field record_began integer the checkpoint of base/transient.lua before the current record
 ---@field [string] any

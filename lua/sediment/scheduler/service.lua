@@ -20,6 +20,7 @@ local transient = require "sediment.base.transient"
 ---@field close fun(self): sediment.service.step?
 ---@field interrupt? fun(self, message: string, code: string): sediment.service.step reports a
 --- failure of Scheduler:isolate. Only an engine that has this method is isolated.
+---@field can_resume? fun(): boolean after a failure: whether its cause has passed
 ---@field is_stopping? boolean
 ---@field is_wanted? boolean a caller has begun to wait; the engine may clear it
 
@@ -101,7 +102,11 @@ local function run_steps(self, until_ms)
   end
 end
 
--- Returns true if it has closed the engine. A failed engine calls none of the program's functions.
+local function may_call_program(self)
+  return self.engine.interrupt and (self.last.stats.state ~= "failed" or self.engine.can_resume)
+end
+
+-- Returns true if it has closed the engine.
 local function run_isolated(self)
   local scheduler, has_closed = self.scheduler, false
   local function work()
@@ -111,7 +116,7 @@ local function run_isolated(self)
     call_engine(self, "close")
     has_closed = true
   end
-  while self.engine.interrupt and not has_closed and self.last.stats.state ~= "failed" do
+  while not has_closed and may_call_program(self) do
     local done, message, code = scheduler:isolate(work)
     self.request = nil
     if not done then

@@ -113,4 +113,8 @@ function scenarios.views(store)
   require("view_scenarios").views { store = store, spawn = loop.spawn, sleep = loop.sleep }
 end
 
+function scenarios.corrected_rows(store)
+  require("view_scenarios").corrected_rows { store = store, sleep = loop.sleep }
+end
+
 return scenarios

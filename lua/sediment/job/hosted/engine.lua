@@ -356,6 +356,7 @@ local function fail(self, raised)
     prepare_retry(self)
     return pause_ms
   end
+  self.can_resume = self.run and self.run.can_resume
   end_job(self)
   if self.life.closed then
     set_state(self, "stopped")
@@ -399,12 +400,19 @@ local function measure_views(self)
   if status.pending and self.stats.lag == 0 then self.stats.lag = 1 end -- A record has left work.
 end
 
+local function resume_if_possible(self)
+  if not self.can_resume or select(2, pcall(self.can_resume)) ~= true then return end
+  self.can_resume = nil
+  set_state(self, "running")
+end
+
 -- In the background, a failed job keeps its lock, so that the other workers do not fail in turn.
 local function perform(self, f, ...)
   local host = self.scheduler.host
   self.thread, self.fiber = coroutine.running(), fiber_id()
   self.request = host.isolate and host.request()
   local ok, delay_ms, completed = true, REPORT_MS, self.completed ---@type boolean, any, integer
+  if f == work then resume_if_possible(self) end
   if self.stats.state ~= "failed" then ok, delay_ms = pcall(f, self, ...) end
   self.fiber = nil
   if not ok then delay_ms = fail(self, delay_ms) end
@@ -438,6 +446,7 @@ end
 
 -- A step that was ended halfway is never committed, and its record is no dead letter.
 function Engine:interrupt(message, code)
+  if self.is_stopping then self.can_resume = nil end
   return perform(self, function()
     if code ~= "busy" or self.is_stopping then error { message = message, code = code } end
     set_retrying(self, message, code)

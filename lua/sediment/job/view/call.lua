@@ -183,7 +183,7 @@ end
 ---@param text? string the row's bytes, unless it is deleted
 ---@return string? failure
 function call.run(self, id, text)
-  self.id, self.key, self.room = id, id, self.most_bytes
+  self.id, self.key, self.room, self.store_failure = id, id, self.most_bytes, nil
   self.length, self.value, self.entries, self.kept = 0, false, NONE, NONE
   local failure = text and self.view:try(run, self, text)
   if self.store_failure then error(self.store_failure, 0) end

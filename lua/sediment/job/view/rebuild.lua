@@ -109,6 +109,7 @@ function rebuild.slice(view)
   local name, rest = assert(view.phases):match "^(%l+) ?(.*)"
   local phase = PHASES[name] or memo.fail()
   local after = scans.slice(view, view[phase[1]].real, phase[2], view.after, phase[3])
+  if name == "rows" and not after then failures.stop_if_all_failed(view) end
   if after then rest = view.phases end
   move(view, rest ~= "" and rest or nil, after)
   return after == nil
