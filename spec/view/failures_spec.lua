@@ -95,15 +95,32 @@ describe("a view", function()
       assert.same({ b = 4 }, rows "v")
     end)
 
-    it("stays readable if a changed script fails on all rows of another input", function()
-      put("rows", { a = { n = 1 } })
-      put("others", { x = { m = 1 }, y = { m = 2 } })
+    it("stays readable if a changed script fails on a row of a new input", function()
+      put("rows", { a = { n = 1 }, bad = { m = 1 } })
+      put("others", { bad = { m = 1 }, x = { m = 2 } })
       build({ v = VIEWS.v }, "1")
       local moved = fixture.script({ v = { from = "others", map = VIEWS.v.map } }, "2")
-      for _ = 1, 2 do fixture.fails("script", "view v, row 'x'.*would empty the view", moved) end
+      for _ = 1, 2 do fixture.fails("script", "view v, row 'x'", moved) end
       assert.same({ a = 1 }, rows "v")
-      put("others", { y = { n = 2 } })
-      assert.same({ 1, { y = 2 } }, { assert(fixture.drain(moved)).failing_rows, rows "v" })
+      put("others", { x = { n = 2 } })
+      assert.same({ 1, { x = 2 } }, { assert(fixture.drain(moved)).failing_rows, rows "v" })
+    end)
+
+    it("resumes an edit that it has stopped in a later view, once it is corrected", function()
+      local function rate(_, view) return view:get("rates", "EUR") end
+      local views, all = {
+        joined = { from = "rows", with = { "rates" }, map = rate },
+        copy = { from = "joined", map = function(row) return row end },
+        v = { from = "copy", map = VIEWS.v.map },
+      }, {}
+      for i = 1, 120 do all["k" .. i] = i end -- So many readers need a scan.
+      put("rows", all)
+      put("rates", { EUR = { n = 1 } })
+      build(views, "1")
+      put("rates", { EUR = { m = 1 } })
+      fixture.fails("script", "view v, row 'k1'", fixture.script(views, "2"))
+      put("rates", { EUR = { n = 2 } })
+      assert.same({ 0, 2 }, { build(views, "2").failing_rows, rows("v").k99 })
     end)
   end)
 

@@ -172,6 +172,9 @@ describe("views under traffic", function()
         cards = { from = "fans", with = { "teams" }, map = function(fan, view)
           return (view:get("teams", name(fan.team)) or {}).count
         end },
+        sizes = { from = "fans", with = { "teams" }, map = function(fan, view)
+          return (view:get("teams", name(fan.team)) or {}).count or 0
+        end },
       }
     end
     build(views(tostring), 1)
@@ -182,6 +185,7 @@ describe("views under traffic", function()
     build(views(string.lower), 2)
     assert.same({ ana = ROWS }, rows "cards")
     assert.equal(from + 1, store:topic "cards":latest())
+    assert.equal(from + 1, store:topic "sizes":latest())
   end)
 
   it("stop at a typo even if all rows were written since the start", function()

@@ -403,6 +403,7 @@ end
 local function resume_if_possible(self)
   if not self.can_resume or select(2, pcall(self.can_resume)) ~= true then return end
   self.can_resume = nil
+  self:notify(Retry.recovery_message)
   set_state(self, "running")
 end
 

@@ -28,6 +28,7 @@ local BAD_AMOUNT = "emit: an integer below 2^53 expected as the amount, got %s"
 ---@field kept table<string, string> the memo's keys that it has, by their prefixes
 ---@field most_bytes integer
 ---@field room number the bytes that it may still add to a commit
+---@field has_missed boolean `get` has not found a row
 ---@field store_failure? any
 local Call = {}
 Call.__index = Call
@@ -141,6 +142,7 @@ function Call:get(name, ...)
     or source.has_tuples and group_key(count, ...) or join(to_text, count, ...)
   keep(self, memo.readers(name, key), "")
   local ok, text = pcall(source.read, source, key)
+  if not text then self.has_missed = true end
   if ok then return text and source.decode(text) end
   self.store_failure = text -- It is not the row's, even if the function catches it.
   error(text, 0)
@@ -183,7 +185,8 @@ end
 ---@param text? string the row's bytes, unless it is deleted
 ---@return string? failure
 function call.run(self, id, text)
-  self.id, self.key, self.room, self.store_failure = id, id, self.most_bytes, nil
+  self.id, self.key, self.room = id, id, self.most_bytes
+  self.has_missed, self.store_failure = false, false
   self.length, self.value, self.entries, self.kept = 0, false, NONE, NONE
   local failure = text and self.view:try(run, self, text)
   if self.store_failure then error(self.store_failure, 0) end

@@ -9,8 +9,8 @@ local failures = {}
 
 local LOGGED_MAX = 100
 local LACKS = "warning: view %s lacks %s %s: %s"
-local NEW_FAILURE = "%s\n  in view %s, %s %s\n  the changed script would %s; " ..
-  "correct the script, go back to the old one, or accept that with --from earliest"
+local NEW_FAILURE = "%s\n  in view %s, %s %s\n  the changed script would remove this %s; " ..
+  "correct the script or the data, go back to the old script, or accept that with --from earliest"
 
 ---@alias sediment.view.part "row"|"group"
 
@@ -43,28 +43,14 @@ function failures.set(view, name, message)
 end
 
 -- The row may be at fault rather than the script, so its correction must end the stop.
-local function stop(view, what, key, message, effect)
+local function stop(view, what, key, message)
   local run = view.job.run
   run.has_lasting_failure = true
   if what == "row" then
     function run.can_resume() return not calls.run(view.call, key, view.source:read(key)) end
   end
   local shown = printable(check.shown(key))
-  return errors.fail("script", NEW_FAILURE, message, view.name, what, shown, effect)
-end
-
---- Call it once a rebuild has visited all rows. If the edit has changed their keys, none of them
---- was in the view, so no single failure has stopped it.
----@param view sediment.view
-function failures.stop_if_all_failed(view)
-  if not (view.old_kind and view.failing > 0 and view.out.real:ceiling "") then return end
-  local prefix, first = memo.FAILED .. "row/", nil
-  for key in view.source.real:range {} do
-    if not view.memo:get(prefix .. key) then return end
-    first = first or key
-    view.job.pace()
-  end
-  if first then stop(view, "row", first, view.memo:get(prefix .. first), "empty the view") end
+  return errors.fail("script", NEW_FAILURE, message, view.name, what, shown, what)
 end
 
 local function is_unvisited(view, what, key)
@@ -82,13 +68,14 @@ end
 ---@param is_rebuild? boolean
 ---@return boolean
 function failures.is_postponed(view, what, key, message, is_rebuild)
-  if not ((view.old_kind or view.feeds_old_view) and is_unvisited(view, what, key)) then
+  if not ((view.old_kind or view.replaces_rows) and is_unvisited(view, what, key)) then
     return false
   end
+  if view.memo:get(memo.FAILED .. what .. "/" .. key) then return false end -- It failed before.
   if not is_rebuild then return true end
   -- The old script has never had such a row. It is a bad one, unless all rows have failed.
   if what == "row" and view.has_succeeded and view.source:is_new(key) then return false end
-  return stop(view, what, key, message, "remove this " .. what)
+  return stop(view, what, key, message)
 end
 
 return failures

@@ -103,7 +103,7 @@ end
 ---@param is_rebuild? boolean
 function groups.publish(view, key, is_rebuild)
   local text, failure = value_of(view, key, total_of(view, key))
-  local is_in_view = failure and (view.feeds_old_view or view.out:get(key))
+  local is_in_view = failure and (view.replaces_rows or view.out:get(key))
   if is_in_view and failures.is_postponed(view, "group", key, failure, is_rebuild) then return end
   if failure or view.failing > 0 then failures.set(view, "group/" .. key, failure) end
   if view.has_groups then view.out:set(key, text) end

@@ -33,6 +33,8 @@ local PACED_COMMIT_BYTES = 256 * 1024 -- A transaction's commit cannot yield.
 ---@field decode fun(text: string): any
 ---@field encode fun(value: any): string
 ---@field rounds integer how often a single run may still read what it has written
+---@field early_rounds integer how often it must do that before a rebuild resumes
+---@field early_serial? integer the commit that has all records of that round
 ---@field is_behind? boolean this step has not reached the end of a view's topic
 ---@field turns integer slices so far
 ---@field status? sediment.view.status as of the last commit
@@ -81,6 +83,7 @@ end
 ---@param must_rebuild boolean
 function Job:begin(must_rebuild)
   local run, positions = self.run, self.run.source:positions()
+  self.early_rounds = must_rebuild and 0 or self.plan.depth
   for _, view in ipairs(self.views) do
     view.own_writes = OwnWrites.new(run.source.topics[view.name], positions[view.name])
     if must_rebuild then
@@ -231,10 +234,26 @@ local function rebuild_slice(self, view)
   if source then source:note_ends() end -- What a rebuild writes is no new row.
 end
 
+-- A bad row may have stopped the rebuild, so its correction must first pass through all views.
+local function end_early_round_if_reached(self)
+  local run, scan = self.run, scans.first_by(self.views, "since")
+  if run.positions.inputs[run.positions.backlog] then return end
+  self.early_serial = self.early_serial or run.storage.serial + 1
+  if scan and scan.since <= self.early_serial then return end
+  schedule.commit(run)
+  run.positions:extend(self.by_name)
+  self.early_rounds, self.early_serial = self.early_rounds - 1, nil
+end
+
 -- The rebuild and all scans take turns, since each can be long.
 local function take_slice(self)
   local run, unbuilt = self.run, first_unbuilt(self)
+  if unbuilt and self.early_rounds > 0 then
+    end_early_round_if_reached(self)
+    unbuilt = nil
+  end
   local scan, view, prefix = scans.first_by(self.views, "turn")
+  if not (scan or unbuilt) then return end
   make_room(self)
   if scan and scan.ready > run.storage.serial then schedule.commit(run) end
   schedule.note_change(run)

@@ -11,7 +11,7 @@ local memo = {
   SCAN = "w", -- and a prefix: the keys that have yet to be visited
   TOPIC = "t", -- the id of the view's topic
   VERSION = "v", -- the script, the logs and the group of the last rebuild
-  COMPLETE = "c", -- the kind and the script of the last one that was completed
+  COMPLETE = "c", -- the kind, the script and `from` of the last one that was completed
   PHASES = "p", -- those that the rebuild has left
   AFTER = "a", -- the last key that the first of them has visited
 }

@@ -62,7 +62,7 @@ end
 
 local function protect_upstream(view)
   for _, input in ipairs(view.upstream) do
-    input.feeds_old_view = not input.old_kind
+    input.replaces_rows = input.replaces_rows or not input.old_kind
     protect_upstream(input)
   end
 end
@@ -70,8 +70,9 @@ end
 --- Continues where the last run has ended.
 ---@param view sediment.view
 function rebuild.resume(view)
-  local kind, code = (view.memo:get(memo.COMPLETE) or ""):match "(%l+) (.*)"
+  local kind, code, from = (view.memo:get(memo.COMPLETE) or ""):match "(%l+) (%S+) ?(.*)"
   view.old_kind, view.was_complete = code ~= view.job.plan.code and kind or nil, kind ~= nil
+  view.replaces_rows = view.old_kind ~= nil and from ~= view.source.name
   if view.old_kind then protect_upstream(view) end
   set_place(view, view.memo:get(memo.PHASES), view.memo:get(memo.AFTER))
 end
@@ -109,7 +110,6 @@ function rebuild.slice(view)
   local name, rest = assert(view.phases):match "^(%l+) ?(.*)"
   local phase = PHASES[name] or memo.fail()
   local after = scans.slice(view, view[phase[1]].real, phase[2], view.after, phase[3])
-  if name == "rows" and not after then failures.stop_if_all_failed(view) end
   if after then rest = view.phases end
   move(view, rest ~= "" and rest or nil, after)
   return after == nil
@@ -118,7 +118,7 @@ end
 --- Call it for each view once all are complete.
 ---@param view sediment.view
 function rebuild.finish(view)
-  view.memo:set(memo.COMPLETE, view.kind .. " " .. view.job.plan.code)
+  view.memo:set(memo.COMPLETE, view.kind .. " " .. view.job.plan.code .. " " .. view.source.name)
 end
 
 return rebuild

@@ -38,7 +38,7 @@ local READERS_MAX = 100 -- More are left to a scan, so that other records need n
 ---@field phases? string with the next seven: see rebuild.lua
 ---@field after? string
 ---@field old_kind? string if another script has last completed the view, its kind then
----@field feeds_old_view? boolean it was added, and such a view now reads it
+---@field replaces_rows? boolean it is such a view with a new `from`, or a new input of one
 ---@field was_complete? boolean by any script
 ---@field is_first? boolean it was empty when its rebuild began
 ---@field is_clearing? boolean the memo is being emptied
@@ -66,13 +66,18 @@ local function has_results(self, id, facts)
   return self.old_kind == "map" and self.out:get(id) ~= nil
 end
 
--- A join can find nothing only because the other view still has the old script's rows. The row then
--- keeps its results until this view's rebuild, which comes later.
-local function is_early_join(self, call, old)
-  if call.value or call.length == 0 or not has_results(self, call.id, old) then return false end
+local function has_only_read(call)
   for i = 1, call.length, 2 do
     if call.facts[i] ~= "k" then return false end
   end
+  return call.length > 0 and not call.value
+end
+
+-- A join may find nothing only because the other view still has the old script's rows. The row then
+-- keeps its results until this view's rebuild, which comes later.
+local function is_early_join(self, call, old)
+  local may_lose = call.has_missed or has_only_read(call)
+  if not (may_lose and has_results(self, call.id, old)) then return false end
   for _, input in ipairs(self.upstream) do
     if input.phases and input.old_kind then return true end
   end
@@ -126,7 +131,7 @@ function View:refresh(id, is_rebuild, text)
   text = self.source:read(id, text)
   local old, failure = self.memo:get(key) or "", calls.run(call, id, text)
   if text and not failure then self.has_succeeded = true end
-  local is_in_view = failure and (self.feeds_old_view or has_results(self, id, old))
+  local is_in_view = failure and (self.replaces_rows or has_results(self, id, old))
   if is_in_view and failures.is_postponed(self, "row", id, failure, is_rebuild) then return end
   if self.old_kind and is_early_join(self, call, old) then return end
   if failure or self.failing > 0 then failures.set(self, "row/" .. id, failure) end
