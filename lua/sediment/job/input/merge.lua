@@ -93,6 +93,13 @@ local function is_unknown(queue)
   return not is_full
 end
 
+-- On a cluster, a poll is empty only if all partitions pause at once.
+local function note_drained(self, feed)
+  for _, queue in ipairs(self.queues) do
+    if is_unknown(queue) then queue.drained = feed:is_drained(queue.topic, queue.partition) end
+  end
+end
+
 local function poll(self, timeout_ms)
   local list = must(self.consumer:poll { max = self.poll_max, timeout_ms = timeout_ms })
   local largest, full, at = 1, {}, 0
@@ -115,6 +122,7 @@ local function poll(self, timeout_ms)
   for queue in pairs(full) do set_paused(self, queue, true) end
   if list[1] then
     self.poll_max = math.min(POLL_MAX, 2 * self.poll_max, math.ceil(self.capacity / largest))
+    if not self.is_local then note_drained(self, self.consumer.backend.feed) end
     return
   end
   for _, queue in ipairs(self.queues) do queue.drained = not queue.paused end

@@ -306,6 +306,14 @@ function Feed:poll(max, timeout_ms, one_place)
   fail(code, message)
 end
 
+--- Whether the polls so far have returned all that a partition had at the time of the last one.
+function Feed:is_drained(topic, p)
+  local place = place_at(self, topic, p)
+  if not (place and place.at_end) or place.paused or place.waiting > 0 then return false end
+  if place.sure ~= self.polls then are_ends(self) end
+  return place.at_end ~= false
+end
+
 --- For consumer/iterator.lua: records of one place, whose position stays before them.
 function Feed:read_ahead(max, timeout_ms)
   local list = self:poll(max, timeout_ms, true)
