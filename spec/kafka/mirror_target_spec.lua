@@ -1,6 +1,7 @@
 -- What a real broker keeps as the target or the source of a copy or a mirror.
 -- spec/kafka/mirroring runs this.
 local inheritance = require "sediment.copy.configs.inheritance"
+local mirrored = require "mirrored"
 local real = require "kafka.real"
 local sediment = require "sediment"
 local sites = require "mirror.sites"
@@ -35,6 +36,25 @@ describe("a cluster", function()
     assert(source.topic:append("k", ("x"):rep(2 * MIB - 100)))
     assert.same({}, sites.mirror(source, target, ("i"):rep(100)).warnings)
     assert.equal(support.now, support.contents(target.topic, 0)[1].timestamp)
+  end)
+
+  it("fills the windows of a local job that runs between the steps of its mirror", function()
+    local source, target = cluster { partitions = 3, retention_ms = -1 }, sites.new()
+    local start, value = 1500000000000, ("x"):rep(100000)
+    for i = 0, 59 do
+      assert(source.topic:append("k", value, { partition = i % 3, timestamp = start + i * 5000 }))
+    end
+    local mirror = assert(sediment.mirror {
+      source = source.store, target = target.store, topic = source.name, target_topic = "t",
+    })
+    finally(function() mirror:close() end)
+    repeat assert(mirror:run(0)) until mirror:stats().records > 0
+    local job = assert(target.store:job(mirrored.script({ "t" }, start)))
+    assert(job:wait(60000))
+    assert.equal(0, job:stats().records)
+    repeat assert(mirror:run(0) and job:wait(60000)) until job:stats().records == 60
+    assert.equal("0=12 1=12 2=12 3=12", sites.words { topic = target.store:topic "minute_counts" })
+    assert(job:close())
   end)
 
   it("gets the source's limits if it rejects the mirror's", function()

@@ -20,6 +20,8 @@ mirror_status.MARK = "mirror 1"
 ---@field lag? integer offsets, when the status was written
 ---@field oldest_ms? integer the timestamp of the oldest unsent record, at that time
 ---@field success_ms? integer when the mirror last made progress, or found nothing to do
+---@field complete_ms? integer in the target of a cluster: when the last complete pass began, or 0.
+--- The commits are then the log ends after that pass. Since release 0.7.0
 ---@field error? string why it is retrying or has failed
 ---@field source_id? string empty without one; absent before release 0.4.0
 ---@field home? string the machine and directory in which it was written; since release 0.4.0
@@ -28,8 +30,14 @@ mirror_status.MARK = "mirror 1"
 local LAYOUT = {
   mark = mirror_status.MARK, omitted = "see the mirror's log",
   texts = { "name", "role", "peer", "state", "error", "source_id", "home" },
-  numbers = { "records", "errors", "lost", "rejected", "lag", "oldest_ms", "success_ms" },
+  numbers = {
+    "records", "errors", "lost", "rejected", "lag", "oldest_ms", "success_ms", "complete_ms",
+  },
 }
+
+--- The statuses of the mirrors that work only while this program calls them.
+---@type table<{ group: string, topic: string, home: string }, true>
+mirror_status.blocking = setmetatable({}, { __mode = "k" })
 
 mirror_status.shorten = status_text.shorten
 

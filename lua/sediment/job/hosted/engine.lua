@@ -44,6 +44,7 @@ local NOT_COMMITTED = "the job has to start again, so its last output was not co
 ---@field is_transient? boolean the failure that it retries
 ---@field repeated table<string, true> the notices since that began
 ---@field goal? sediment.job.offsets of the current pass
+---@field old_mirrors? sediment.window.mirror[] as the run knew them before that
 ---@field view_pass? sediment.job.view_pass
 ---@field passes integer
 ---@field completed integer
@@ -252,13 +253,19 @@ end
 
 -- ---- steps ----
 
+-- A program that calls a mirror and a job in turns would otherwise wait for ever.
+local function awaits_paused_mirror(self, source)
+  if self.scheduler ~= Scheduler.blocking or not source.awaited_mirror then return false end
+  return source.mirror_list ~= self.old_mirrors and source.mirrors.is_paused(source.awaited_mirror)
+end
+
 -- A standby, or one member of a cluster's group, learns of the other partitions from the commits.
 local function has_reached(self, goal)
   local run = self.run
   if run and not run:is_settled() then return false end
   local positions = run and run.source:positions() or {}
   if ends.reached(goal, positions) then return true end
-  if run and not run.source.group then return false end
+  if run and not run.source.group then return awaits_paused_mirror(self, run.source) end
   return ends.reached(goal, ends.with_commits(self.store, self.options.group, positions))
 end
 
@@ -284,6 +291,7 @@ local function begin_pass(self)
   self.goal = input_ends(self)
   if not self.goal then return end
   self.passes, self.view_pass = self.passes + 1, self.script.views and ViewPass.new(self)
+  self.old_mirrors = self.run and self.run.source.mirror_list
   if self.run then self.run:distrust_inputs() end
 end
 

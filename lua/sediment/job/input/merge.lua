@@ -3,7 +3,8 @@
 -- Each partition has a bounded queue of records that were read ahead, and the oldest head is
 -- delivered next. That choice depends only on the positions, so a resumed run makes it again.
 -- An empty queue may hide an older record: the merge reads until the partition is drained and, when
--- following, holds the other records until `idle_ms` after it saw them in their logs.
+-- following, holds the other records until `idle_ms` after it saw them in their logs. In a job
+-- with windows, it also holds those that a mirror may yet precede (window/mirrors.lua).
 local core = require "sediment.core"
 local ends = require "sediment.job.input.ends"
 local errors = require "sediment.base.errors"
@@ -12,7 +13,7 @@ local record_size = require "sediment.topic.record_size"
 local must = errors.must
 
 local TOTAL_BYTES, QUEUE_MIN, QUEUE_MAX = 32 * 1024 * 1024, 16 * 1024, 4 * 1024 * 1024
-local POLL_MAX = 500
+local POLL_MAX, MIRROR_POLL_MS = 500, 250
 
 ---@class sediment.merge.queue
 ---@field topic string
@@ -94,9 +95,10 @@ local function is_unknown(queue)
 end
 
 -- On a cluster, a poll is empty only if all partitions pause at once.
-local function note_drained(self, feed)
+local function note_drained(self)
+  local backend = self.consumer.backend
   for _, queue in ipairs(self.queues) do
-    if is_unknown(queue) then queue.drained = feed:is_drained(queue.topic, queue.partition) end
+    if is_unknown(queue) then queue.drained = backend:is_drained(queue.topic, queue.partition) end
   end
 end
 
@@ -122,7 +124,7 @@ local function poll(self, timeout_ms)
   for queue in pairs(full) do set_paused(self, queue, true) end
   if list[1] then
     self.poll_max = math.min(POLL_MAX, 2 * self.poll_max, math.ceil(self.capacity / largest))
-    if not self.is_local then note_drained(self, self.consumer.backend.feed) end
+    if not self.is_local then note_drained(self) end
     return
   end
   for _, queue in ipairs(self.queues) do queue.drained = not queue.paused end
@@ -167,13 +169,21 @@ local function candidates(self)
   return heap
 end
 
+-- Whether an empty partition may yet get an older record than this one.
+local function must_wait(self, queue, record)
+  if self.follow and record.offset >= queue.released then return true end
+  if not self.mirror_list[1] then return false end
+  self.awaited_mirror = self.mirrors:find_awaited(self.mirror_list, record)
+  return self.awaited_mirror ~= nil
+end
+
 local function deliver(self, heap, max)
   local spans, buffer, span = {}, self.buffer, nil
+  self.awaited_mirror = nil
   for index = 1, max do
     local queue = heap[1]
     local record = queue and queue.records[queue.first]
-    local may_wait = self.follow and #heap < #self.queues
-    if not record or may_wait and record.offset >= queue.released then break end
+    if not record or #heap < #self.queues and must_wait(self, queue, record) then break end
     local key, value, headers = record.key, record.value, record.headers
     must(buffer:add(record.offset, key, value, record.timestamp, headers))
     queue.records[queue.first], queue.first = nil, queue.first + 1
@@ -204,10 +214,12 @@ local function begin_wait(self)
       queue.seen = math.max(log_ends[topic][queue.partition] or 0, tail.offset + 1)
     end
   end
-  self.wait_until = core.monotonic_ms() + self.idle_ms
+  local wait_ms = math.max(self.idle_ms, self.awaited_mirror and MIRROR_POLL_MS or 0)
+  self.wait_until = core.monotonic_ms() + wait_ms
 end
 
 local function end_wait(self)
+  if self.mirrors then self.mirror_list = self.mirrors:list() end
   for _, queue in ipairs(self.queues) do
     queue.released, queue.drained = queue.seen or queue.released, false
   end
@@ -241,10 +253,10 @@ end
 
 --- Like `read` in a run that does not follow, with the given ends of the partitions.
 function Merge:read_before(log_ends, max)
-  local follow = self.follow
-  self.follow, self.ends = false, log_ends
+  local follow, mirror_list = self.follow, self.mirror_list
+  self.follow, self.ends, self.mirror_list = false, log_ends, {}
   local spans = self:read(max, 0)
-  self.follow, self.ends = follow, nil
+  self.follow, self.ends, self.mirror_list = follow, nil, mirror_list
   if spans[1] then return spans end
   for _, queue in ipairs(self.queues) do queue.drained = false end
   return spans
@@ -285,6 +297,7 @@ return function(inner, script, follow, pace)
   local self = {
     inner = inner, follow = follow, idle_ms = script.idle_ms, ranks = {}, by_topic = {},
     queues = {}, poll_max = 1, is_merged = true, is_caught_up = false, pace = pace,
+    mirror_list = {},
   }
   for rank, topic in ipairs(script.reads) do self.ranks[topic], self.by_topic[topic] = rank, {} end
   inner.consumer.backend:read_into(nil)

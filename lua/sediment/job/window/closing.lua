@@ -229,7 +229,8 @@ function Set:follow_clock(source)
   for _, window in ipairs(self.list) do
     local now = window.idle and not window.goal and self.outbox.now()
     if now and is_overdue(self, window, now) then
-      window.goal = { time = now, ends = ends.of(source.topics) }
+      local time = source.mirrors:complete_until(window.first_end + window.grace, now)
+      window.goal = time and { time = time, ends = ends.of(source.topics) }
     end
     if window.goal and ends.reached(window.goal.ends, source:positions()) then
       local time = idle_time(self, window)

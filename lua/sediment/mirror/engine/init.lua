@@ -12,6 +12,7 @@ local check = require "sediment.base.check"
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
 local idle_polls = require "sediment.topic.idle_polls"
+local mirror_status = require "sediment.admin.monitoring.mirror_status"
 local transient = require "sediment.base.transient"
 
 local MIB = 1024 * 1024
@@ -132,6 +133,9 @@ local function write_status(self, is_urgent)
   -- A store that cannot take the status must still be drained.
   self.is_changed = not pcall(self.status.write, self.status, self.stats, self.committed)
 end
+
+-- See job/window/mirrors.lua.
+local function holds_windows(self) return self.status and self.status.complete_ms ~= nil end
 
 local function restore_stats(self, saved)
   for _, name in ipairs(SAVED_STATS) do self.stats[name] = saved[name] end
@@ -273,6 +277,7 @@ local function run_step(self, is_awaited)
   local session = self.session --[[@as sediment.mirror.session]]
   if self.waits_for_source then self.source:wait(self.scheduler, session.ends, IDLE_MS) end
   if not session.partition then self.passes = self.passes + 1 end
+  if self.status and not session.partition then self.status:begin_pass() end
   self.began_ms, session.is_awaited = core.monotonic_ms(), is_awaited
   local bytes, is_complete = session:step(self.chunk_bytes)
   local took_ms = core.monotonic_ms() - self.began_ms
@@ -282,6 +287,7 @@ local function run_step(self, is_awaited)
   set_state(self, "running")
   self.failures, self.stats.success_ms = 0, core.wall_ms()
   if is_complete then self.completed = self.passes end
+  if is_complete and self.status and self.status:complete_pass() then self.is_changed = true end
   return choose_pause(self, bytes, took_ms)
 end
 
@@ -295,6 +301,7 @@ local function work(self, is_awaited)
     if self.stats.state == "standby" then set_state(self, "running") end
     write_status(self) -- Mirrors in the other direction learn the source id from it (origins.lua).
     self.session = open_session(self)
+    write_status(self, holds_windows(self)) -- A new target's status must precede its records.
   end
   local session = self.session --[[@as sediment.mirror.session]]
   if not session.progress and not session:begin() then return IDLE_MS end
@@ -377,12 +384,20 @@ function Engine:step(is_awaited)
   local pause_ms = ok and outcome or handle_failure(self, outcome)
   if self.session then self.session.pause_ms = pause_ms end
   local ends_a_wait = is_awaited and self.completed > completed_before
-  write_status(self, ends_a_wait and self.is_changed)
+  write_status(self, ends_a_wait and (self.is_changed or holds_windows(self)))
   return result(self, math.min(left_ms or pause_ms, LONGEST_IDLE_MS))
+end
+
+--- The program may run a job over the target before it calls the mirror again.
+function Engine:rest()
+  if not (self.is_leader and holds_windows(self)) then return end
+  mirror_status.blocking[self.status] = true
+  write_status(self, self.is_changed)
 end
 
 ---@return sediment.mirror.step
 function Engine:close()
+  if self.status then mirror_status.blocking[self.status] = nil end
   if self.stats.state ~= "failed" then self.stats.state = "stopped" end
   self.retry:clear()
   write_status(self, true)

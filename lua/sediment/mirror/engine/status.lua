@@ -1,5 +1,6 @@
 -- Publishes a mirror's status in a local store, for its metrics. In the source, the same commits
 -- are the mirror's position, which `retention.groups` waits for.
+local address = require "sediment.base.address"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
@@ -18,6 +19,9 @@ local must = errors.must
 ---@field source_id string
 ---@field home string
 ---@field commits table
+---@field complete_ms? integer only with a cluster as the source; see sediment.mirror_status
+---@field pass_ms? integer when the current pass began
+---@field ends table<string, table<integer, integer>> after the last complete one, by topic id
 local Status = {}
 Status.__index = Status
 
@@ -28,7 +32,8 @@ Status.__index = Status
 function Status.new(store, role, settings)
   local self = setmetatable({
     store = store, role = role, source_id = settings.source_id or "",
-    home = mirror_status.home(settings[role].path),
+    home = mirror_status.home(settings[role].path), ends = {},
+    complete_ms = address.is_cluster(settings.source.path) and 0 or nil,
   }, Status)
   if role == "source" then
     self.group, self.topic = settings.name, settings.topic
@@ -52,13 +57,33 @@ function Status:read()
     errors.fail("exists", "group '%s' belongs to consumers; give the mirror another name",
       self.group)
   end
+  self.complete_ms = self.complete_ms and (status.complete_ms or 0)
   return status
 end
 
+--- Windows compare that time with the clock of this store.
+function Status:begin_pass() self.pass_ms = core.now(self.store) end
+
+--- Call it once the target has all that the source had then. Returns whether the target has grown.
+---@return boolean
+function Status:complete_pass()
+  if not self.complete_ms then return false end
+  local topic = must(self.store:topic(self.topic))
+  local id, ends, has_grown = core.topic_id(topic), {}, false
+  local old = self.ends[id] or {}
+  for p = 0, must(topic:partitions()) - 1 do
+    ends[p] = must(topic:latest(p))
+    has_grown = has_grown or ends[p] ~= old[p]
+  end
+  self.complete_ms, self.ends = self.pass_ms, { [id] = ends }
+  return has_grown
+end
+
 local function offset_to_commit(self, topic, p, progress)
-  if self.role == "target" then return must(topic:latest(p)) end
-  local part = progress and progress.partitions[p]
+  if self.role == "target" and not self.complete_ms then return must(topic:latest(p)) end
+  local part, ends = progress and progress.partitions[p], self.ends[core.topic_id(topic)]
   if part then return part.offset end
+  if ends and ends[p] then return ends[p] end
   local commit = must(self.commits:get(self.topic, p, core.topic_id(topic)))
   return commit and commit.offset or 0
 end
@@ -94,7 +119,7 @@ function Status:write(stats, progress)
   if self.role == "source" then measure_lag(topic, commits, stats) end
   stats.role, stats.peer = self.role, self.peer
   local status = check.copy_with(stats, "source_id", self.source_id)
-  status.home = self.home
+  status.home, status.complete_ms = self.home, self.complete_ms
   commits[1].metadata = mirror_status.encode(status)
   must(self.commits:put(commits))
 end
