@@ -1,6 +1,6 @@
 /* Invariant: `own` is what librdkafka fetches for this member: both change in the rebalance callback only, which runs inside sdk_member_next and
-** sdk_member_leave, on the caller's thread. The offset of a partition in it is where it was sought, until something of it comes; else
-** RD_KAFKA_OFFSET_INVALID.
+** sdk_member_leave, on the caller's thread. The offset of a partition in it is the next one to
+** read, or RD_KAFKA_OFFSET_INVALID while only the group's commit can tell.
 */
 #include "kafka/member.h"
 
@@ -19,7 +19,7 @@ struct sdk_member {
   sdk_client *client;
   rd_kafka_t *rk;
   rd_kafka_topic_partition_list_t *own;
-  rd_kafka_topic_partition_list_t *first; /* the last new partitions, with the offsets of first_offsets.h */
+  rd_kafka_topic_partition_t *current;    /* in `own`: the last message's partition, or NULL */
   sdk_reset reset;
   rd_kafka_queue_t *committing;           /* where a commit's answer comes; NULL: none is under way */
   rd_kafka_queue_t *leaving;
@@ -27,7 +27,7 @@ struct sdk_member {
   bool joined, changed;
   bool outsider;                          /* has no topics: it only commits, which brokers allow while the group is empty */
   bool lost;                              /* partitions were taken from it unasked, or are no more: see is_stuck */
-  int sought;                             /* partitions of `own` that have an offset */
+  int64_t retry_at_ms;                    /* when to ask for the commits again, or 0 */
   unsigned epoch;
   unsigned generation;                    /* of the client, when the handle was created */
   sdk_fetching fetching;
@@ -37,13 +37,22 @@ struct sdk_member {
 
 /* ---- what is its own ---- */
 
-static void take_over(sdk_member *m) {
+static void copy_offsets(rd_kafka_topic_partition_list_t *to,
+                         const rd_kafka_topic_partition_list_t *from) {
+  for (int i = 0; from && i < from->cnt; i++) {
+    const rd_kafka_topic_partition_t *of = &from->elems[i];
+    rd_kafka_topic_partition_list_set_offset(to, of->topic, of->partition, of->offset);
+  }
+}
+
+static void take_over(sdk_member *m, const rd_kafka_topic_partition_list_t *added) {
   rd_kafka_topic_partition_list_t *now = NULL;
   if (rd_kafka_assignment(m->rk, &now)) return;
+  copy_offsets(now, m->own);
+  copy_offsets(now, added);
   if (m->own) rd_kafka_topic_partition_list_destroy(m->own);
-  for (int i = 0; i < now->cnt; i++) now->elems[i].offset = RD_KAFKA_OFFSET_INVALID;
   m->own = now;
-  m->sought = 0;
+  m->current = NULL;
   m->changed = true;
 }
 
@@ -60,19 +69,16 @@ static void rebalance(rd_kafka_t *rk, rd_kafka_resp_err_t err, rd_kafka_topic_pa
   /* Unassigning clears the library's flag, so it is read first. */
   bool keeps_others = is_cooperative(rk) && !rd_kafka_assignment_lost(rk);
   note_loss(m);
-  if (assigned) {
-    sdk_first_offsets_find(m->client, rk, m->reset, partitions, &m->skips);
-    if (m->first) rd_kafka_topic_partition_list_destroy(m->first);
-    m->first = rd_kafka_topic_partition_list_copy(partitions);
-  }
+  if (assigned) sdk_first_offsets_find(m->client, rk, m->reset, partitions, &m->skips);
   if (is_cooperative(rk)) {
     sdk_taken(assigned ? rd_kafka_incremental_assign(rk, partitions) : rd_kafka_incremental_unassign(rk, partitions));
   } else {
     rd_kafka_assign(rk, assigned ? partitions : NULL);
     m->epoch++;
+    m->retry_at_ms = 0;
   }
   m->joined = assigned || (m->joined && keeps_others);
-  take_over(m);
+  take_over(m, assigned ? partitions : NULL);
 }
 
 static void note_error(rd_kafka_t *rk, int err, const char *reason, void *opaque) {
@@ -132,6 +138,57 @@ int sdk_member_new(sdk_client *c, const char *group, const char *const *topics, 
   return rc;
 }
 
+/* ---- restarting partitions ---- */
+
+/* librdkafka aborts if an assignment follows another before it has stopped that one's partitions. Its thread
+** does that before it answers the next call. */
+static void await_stops(sdk_member *m) {
+  rd_kafka_topic_partition_list_t *ignored = NULL;
+  if (!rd_kafka_assignment(m->rk, &ignored)) rd_kafka_topic_partition_list_destroy(ignored);
+}
+
+/* Starts these partitions at their offsets. The eager protocol can only assign all partitions, so
+** the others restart at their positions. librdkafka retains the pauses. */
+static rd_kafka_resp_err_t reassign(sdk_member *m, const rd_kafka_topic_partition_list_t *list) {
+  rd_kafka_resp_err_t err;
+  if (is_cooperative(m->rk)) {
+    err = sdk_taken(rd_kafka_incremental_unassign(m->rk, list));
+    return err ? err : sdk_taken(rd_kafka_incremental_assign(m->rk, list));
+  }
+  rd_kafka_topic_partition_list_t *all = rd_kafka_topic_partition_list_copy(m->own);
+  copy_offsets(all, list);
+  err = rd_kafka_assign(m->rk, all);
+  await_stops(m);
+  rd_kafka_topic_partition_list_destroy(all);
+  if (!err) m->retry_at_ms = 0;
+  return err;
+}
+
+/* After this error, librdkafka never starts the partitions. Only the text tells it from errors that
+** librdkafka retries, and those must not cause an assignment: if one overtakes a pending request,
+** a partition with an open transactional commit falls back to auto.offset.reset. */
+static bool is_offset_fetch_error(const rd_kafka_message_t *message) {
+  return strstr(rd_kafka_message_errstr(message), "Failed to fetch committed offset") != NULL;
+}
+
+static void schedule_retry(sdk_member *m) {
+  enum { BACKOFF_MS = 500 };
+  m->retry_at_ms = sdm_monotonic_ms() + BACKOFF_MS;
+}
+
+/* No rebalance may be queued, because librdkafka would take the assignment for its answer. */
+static void retry_offset_fetch(sdk_member *m) {
+  if (!m->retry_at_ms || sdm_monotonic_ms() < m->retry_at_ms) return;
+  if (!m->own || rd_kafka_assignment_lost(m->rk)) return;
+  rd_kafka_topic_partition_list_t *list = rd_kafka_topic_partition_list_copy(m->own);
+  for (int i = list->cnt - 1; i >= 0; i--) {
+    if (list->elems[i].offset >= 0) rd_kafka_topic_partition_list_del_by_idx(list, i);
+  }
+  m->retry_at_ms = 0;
+  if (list->cnt > 0 && reassign(m, list)) schedule_retry(m);
+  rd_kafka_topic_partition_list_destroy(list);
+}
+
 /* ---- records ---- */
 
 static void let_go_of_message(sdk_member *m) {
@@ -142,6 +199,7 @@ static void let_go_of_message(sdk_member *m) {
 static int judge(sdk_member *m, const rd_kafka_message_t *message, const sdk_record *of) {
   rd_kafka_resp_err_t err = message->err;
   if (err == RD_KAFKA_RESP_ERR__PARTITION_EOF) return SDK_END;
+  if (is_offset_fetch_error(message)) schedule_retry(m);
   m->lost = m->lost || sdk_code(err) == SDM_UNKNOWN_TOPIC || sdk_code(err) == SDM_UNKNOWN_PARTITION;
   if (sdk_is_outage(sdk_code(err)) || err == RD_KAFKA_RESP_ERR__MAX_POLL_EXCEEDED) return SDK_NOTHING;
   const char *reason = rd_kafka_message_errstr(message);
@@ -149,11 +207,15 @@ static int judge(sdk_member *m, const rd_kafka_message_t *message, const sdk_rec
   return sdk_fail(m->client, err, reason, "read %s-%d", of->topic, (int)of->partition);
 }
 
-static void note_arrival(sdk_member *m, const sdk_record *of) {
-  rd_kafka_topic_partition_t *place = m->sought > 0 ? rd_kafka_topic_partition_list_find(m->own, of->topic, of->partition) : NULL;
-  if (!place || place->offset == RD_KAFKA_OFFSET_INVALID) return;
-  place->offset = RD_KAFKA_OFFSET_INVALID;
-  m->sought--;
+/* rd_kafka_position would not do: it ignores ends, and a seek or an assignment erases it. */
+static void note_position(sdk_member *m, const rd_kafka_message_t *message) {
+  const char *topic = rd_kafka_topic_name(message->rkt);
+  rd_kafka_topic_partition_t *of = m->current;
+  if (!of || of->partition != message->partition || strcmp(of->topic, topic) != 0) {
+    of = m->own ? rd_kafka_topic_partition_list_find(m->own, topic, message->partition) : NULL;
+  }
+  if (of) of->offset = message->err ? message->offset : message->offset + 1;
+  m->current = of;
 }
 
 /* What a rebalance has changed is told before the message that came in the same call. */
@@ -162,22 +224,25 @@ int sdk_member_next(sdk_member *m, int timeout_ms, sdk_record *out) {
   let_go_of_message(m);
   m->waiting = NULL;
   out->topic = NULL;
-  if (!message) message = rd_kafka_consumer_poll(m->rk, timeout_ms);
+  bool is_fresh = !message;
+  if (is_fresh) message = rd_kafka_consumer_poll(m->rk, timeout_ms);
   sdk_fetching_note(&m->fetching, m->rk, message);
   if (!message) sdk_reclaimer_flush(&m->reclaimer);
   if (!message) rd_kafka_poll(m->rk, 0);
+  bool has_offset = message && (!message->err || message->err == RD_KAFKA_RESP_ERR__PARTITION_EOF);
+  if (has_offset) note_position(m, message);
   if (m->changed) {
     m->changed = false;
     m->waiting = message;
     return SDK_ASSIGNED;
   }
   m->message = message;
+  /* A queued rebalance pauses all partitions, so only errors can precede it. */
+  if (is_fresh && (!message || has_offset)) retry_offset_fetch(m);
   if (!message) return SDK_NOTHING;
   if (message->rkt) sdk_record_of(message, out);
-  bool has_offset = !message->err || message->err == RD_KAFKA_RESP_ERR__PARTITION_EOF;
   if (has_offset) sdk_skips_note(&m->skips, m->rk, message);
   if (message->err) return judge(m, message, out);
-  note_arrival(m, out);
   sdk_well(m->client);
   return SDK_RECORD;
 }
@@ -206,53 +271,10 @@ static rd_kafka_topic_partition_list_t *one(const char *topic, int32_t partition
   return list;
 }
 
-static int64_t first_offset(const sdk_member *m, const rd_kafka_topic_partition_t *of) {
-  const rd_kafka_topic_partition_t *first = m->first ? rd_kafka_topic_partition_list_find(m->first, of->topic, of->partition) : NULL;
-  return first && first->offset >= 0 ? first->offset : RD_KAFKA_OFFSET_STORED;
-}
-
-static void stand_where_sought(const sdk_member *m, rd_kafka_topic_partition_list_t *list) {
-  for (int i = 0; i < list->cnt; i++) {
-    int64_t sought = m->own->elems[i].offset;
-    if (sought != RD_KAFKA_OFFSET_INVALID) list->elems[i].offset = sought;
-    else if (list->elems[i].offset < 0) list->elems[i].offset = first_offset(m, &list->elems[i]);
-  }
-}
-
-/* librdkafka aborts if an assignment follows another before it has stopped that one's partitions. Its thread
-** does that before it answers the next call. */
-static void await_stops(sdk_member *m) {
-  rd_kafka_topic_partition_list_t *ignored = NULL;
-  if (!rd_kafka_assignment(m->rk, &ignored)) rd_kafka_topic_partition_list_destroy(ignored);
-}
-
-static void note_sought(sdk_member *m, rd_kafka_topic_partition_t *of, int64_t offset) {
-  m->sought += of->offset == RD_KAFKA_OFFSET_INVALID;
-  of->offset = offset;
-}
-
-static rd_kafka_resp_err_t restart_alone(sdk_member *m, const char *topic, int32_t partition, int64_t offset) {
-  rd_kafka_topic_partition_list_t *list = one(topic, partition, offset);
-  rd_kafka_resp_err_t err = sdk_taken(rd_kafka_incremental_unassign(m->rk, list));
-  if (!err) err = sdk_taken(rd_kafka_incremental_assign(m->rk, list));
-  rd_kafka_topic_partition_list_destroy(list);
-  return err;
-}
-
-/* A partition that is not being read, as one whose offset the log did not have, cannot be sought in: what is our own is assigned again, with this one
-** at its offset and the others where they stand. Where partitions come and go one by one, so does this one. */
+/* A partition that is not being read, as after an offset out of range, cannot be sought in. */
 static rd_kafka_resp_err_t restart(sdk_member *m, const char *topic, int32_t partition, int64_t offset) {
-  if (is_cooperative(m->rk)) return restart_alone(m, topic, partition, offset);
-  rd_kafka_topic_partition_list_t *list = rd_kafka_topic_partition_list_copy(m->own);
-  rd_kafka_resp_err_t err = rd_kafka_position(m->rk, list);
-  stand_where_sought(m, list);
-  rd_kafka_topic_partition_list_set_offset(list, topic, partition, offset);
-  if (!err) err = rd_kafka_assign(m->rk, list);
-  await_stops(m);
-  /* That has erased librdkafka's positions, which another restart needs. */
-  for (int i = 0; !err && i < list->cnt; i++) {
-    if (list->elems[i].offset >= 0) note_sought(m, &m->own->elems[i], list->elems[i].offset);
-  }
+  rd_kafka_topic_partition_list_t *list = one(topic, partition, offset);
+  rd_kafka_resp_err_t err = reassign(m, list);
   rd_kafka_topic_partition_list_destroy(list);
   return err;
 }
@@ -287,7 +309,7 @@ int sdk_member_seek(sdk_member *m, const char *topic, int32_t partition, int64_t
   rd_kafka_resp_err_t err = seek(m, topic, partition, offset, timeout_ms);
   if (err == RD_KAFKA_RESP_ERR__STATE || is_restarting(err)) err = restart(m, topic, partition, offset);
   if (err) return sdk_fail(m->client, err, NULL, "seek in %s-%d", topic, (int)partition);
-  note_sought(m, rd_kafka_topic_partition_list_find(m->own, topic, partition), offset);
+  rd_kafka_topic_partition_list_set_offset(m->own, topic, partition, offset);
   sdk_skips_expect(&m->skips, topic, partition, offset);
   drop_waiting(m, topic, partition);
   return 0;
@@ -461,7 +483,6 @@ void sdk_member_free(sdk_member *m) {
   bool stuck = m->rk && is_stuck(m);
   if (m->leaving) rd_kafka_queue_destroy(m->leaving);
   if (m->own) rd_kafka_topic_partition_list_destroy(m->own);
-  if (m->first) rd_kafka_topic_partition_list_destroy(m->first);
   if (m->rk) sdk_handle_end(m->rk, stuck);
   sdk_skips_free(&m->skips);
   sdk_client_release(m->client);
