@@ -33,6 +33,7 @@ end
 -- Returns whether the run continues.
 local function step(run)
   local host = run.host
+  if host.turn then host.turn.keep() end
   if not host.retry then return run:step() end
   local continues, message, code = catch(run.step, run)
   if message then
@@ -58,10 +59,14 @@ local function open(open_once, options, host)
     host.forget_appends()
     local run, message, code = catch(open_once)
     if run then return run end
-    -- Another run has the job, and only store:job stands by.
     local is_taken = code == "busy" and not options.counts and check.is_local(options.store)
-    if is_taken or not host.will_retry(message) then errors.fail(code, message) end
-    host.sleep(host.retry:fail(message, code))
+    if is_taken and host.turn then
+      runner.unlock(options)
+      host.turn.wait(message)
+    else
+      if is_taken or not host.will_retry(message) then errors.fail(code, message) end
+      host.sleep(host.retry:fail(message, code))
+    end
   end
   fail_by_signal()
 end

@@ -63,6 +63,7 @@ local REDELIVERED = "the records since the last commit are delivered again by th
 ---@field sleep? fun(ms: integer) ends early if the host stops
 ---@field on_caught_up? fun() the group has committed the records that existed when it began
 ---@field forget_appends? fun() those that have failed, since a new run repeats their records
+---@field turn? sediment.job.turn with --standby
 ---@field watch_records? fun(on_record: function): function wraps the script's function
 ---@field catches_signals? boolean the process is the job's, so a debug hook may end a wait
 ---@field is_quiet? boolean it wants no warning that a correct script can get too
