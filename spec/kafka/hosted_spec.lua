@@ -144,17 +144,43 @@ describe("a hosted cluster", function()
       assert.not_equal("topic", config["max.message.bytes"].source)
     end)
 
+    for what, create in pairs {
+      ["kv"] = function(store, kv_name) assert(store:kv(kv_name)) end,
+      ["job's table"] = function(store, kv_name)
+        assert(require("sediment.job.internal_topics").kv(store, kv_name))
+      end,
+      ["mirror of a kv"] = function(_, kv_name)
+        assert(assert(edge:kv(kv_name)):put("k", "v"))
+        finish(assert(sediment.mirror { source = edge, target = real.PATH, topic = kv_name }))
+      end,
+    } do
+      it("gets a " .. what .. " when configs are rejected with both error codes", function()
+        local kv_name = real.fresh "strict"
+        create(real.open { state_dir = support.path() }, kv_name)
+        local config = config_of(kv_name)
+        assert.equal("compact", config["cleanup.policy"].value)
+        assert.equal(64 * MIB, config["segment.bytes"].value)
+        assert.equal(3600000, config["delete.retention.ms"].value)
+      end)
+    end
+
+    it("raises an invalid config that the user has asked for", function()
+      assert.error_matches(function()
+        admin:topic(real.fresh "strict", { flush_ms = 1000 })
+      end, "a config cannot be set")
+    end)
+
     it("gets the kvs that nginx opens before and after the fork", function()
       if server.missing then return pending(server.missing) end
       workers.serve { http = ([[init_by_lua_block {
         store = assert(require("resty.sediment").open(%q, { state_dir = %q }))
         early = assert(store:kv %q)
-      }]]):format(real.PATH, support.path(), real.fresh "kv") }
+      }]]):format(real.PATH, support.path(), real.fresh "strict") }
       assert.equal("1 2", workers.run(([[
         local late = assert(store:kv %q)
         assert(early:put("k", "1"))
         assert(late:put("k", "2"))
-        return early:get "k" .. " " .. late:get "k"]]):format(real.fresh "kv")))
+        return early:get "k" .. " " .. late:get "k"]]):format(real.fresh "strict")))
       assert.no_match("too large", workers.nginx:log())
     end)
 

@@ -242,20 +242,21 @@ local function make_topic(store, name, source, path, wants)
     used = given
     return define_topic(store, path, name, given, wants.configs)
   end
-  local function define_accepted(given)
-    local topic = must(optional_limits(given, define))
+  local function define_accepted(given, required)
+    local topic, message, code = optional_limits(given, define, required)
+    if not topic then return nil, message, code end
     for config, value in pairs(given) do
       if used[config] == nil then wants.tell(config, value) end
     end
     return topic
   end
   local preferred = inherit(false, wants.tell)
-  if not (heir.is_mirror and heir.is_cluster) then return define_accepted(preferred) end
+  if not (heir.is_mirror and heir.is_cluster) then return must(define_accepted(preferred)) end
   -- A provider may cap the size of records, and Kafka before 3.6 has other configs for timestamps. An invalid config is raised.
-  local ok, topic, why, what = pcall(define, preferred)
+  local ok, topic, why, what = pcall(define_accepted, preferred, "max.message.bytes")
   if ok and what ~= "policy" then return must(topic, why, what) end
   why = ok and why or check.bare(tostring(topic))
-  topic = define_accepted(inherit(true, function() end))
+  topic = must(define_accepted(inherit(true, function() end)))
   wants.tell_limits(why)
   return topic
 end

@@ -38,7 +38,7 @@ internal_topics.define = objects.timed(define)
 ---@type fun(store: any, name: string, options?: table): sediment.table?, string?, string?
 internal_topics.kv = objects.method("kv", function(store, name, options)
   objects.store(store, "kv")
-  return kv.open(store, name, options, nil, internal_topics.define)
+  return kv.open(store, name, options, nil, objects.timed(replicate))
 end)
 
 return internal_topics

@@ -1,7 +1,7 @@
 import java.util.*;
 import org.apache.kafka.clients.admin.Admin;
 import org.apache.kafka.common.acl.*;
-import org.apache.kafka.common.errors.PolicyViolationException;
+import org.apache.kafka.common.errors.*;
 import org.apache.kafka.common.resource.*;
 import org.apache.kafka.server.policy.*;
 
@@ -11,7 +11,14 @@ public class Hosting implements CreateTopicPolicy, AlterConfigPolicy {
 
   public void close() {}
 
-  public void validate(CreateTopicPolicy.RequestMetadata request) { check(request.configs()); }
+  public void validate(CreateTopicPolicy.RequestMetadata request) {
+    check(request.configs());
+    if (!request.topic().startsWith("strict")) return;
+    if (request.configs().containsKey("flush.ms"))
+      throw new InvalidConfigurationException("a config cannot be set");
+    if (number(request.configs(), "max.compaction.lag.ms", Long.MAX_VALUE) < 6 * 3600000)
+      throw new PolicyViolationException("max.compaction.lag.ms is too short");
+  }
 
   public void validate(AlterConfigPolicy.RequestMetadata request) { check(request.configs()); }
 
