@@ -51,6 +51,15 @@ local function open(user, timeout_ms)
   return stores[#stores]
 end
 
+local function write_client_config(directory)
+  install "app"
+  local settings = ""
+  for setting, value in pairs(options_of().options) do
+    settings = settings .. setting .. "=" .. value .. "\n"
+  end
+  disk.write(directory .. "client", settings)
+end
+
 local function eventually(f) return assert(real.await(120, f)) end
 
 local function code_of(f, ...)
@@ -300,17 +309,28 @@ describe("a hosted cluster", function()
     local directory, input = support.foreign(), real.fresh "input"
     assert(assert(admin:topic(input, {})):append("k", "v"))
     assert(real.open { state_dir = directory .. "state" }:table(name, { shared = true }))
-    install "app"
-    local settings = ""
-    for setting, value in pairs(options_of().options) do
-      settings = settings .. setting .. "=" .. value .. "\n"
-    end
-    disk.write(directory .. "client", settings)
+    write_client_config(directory)
     disk.write(directory .. "job.lua", ("return { topics = { %q }, group = %q, on_record = type }")
       :format(input, real.fresh "job"))
     local _, stderr = support.succeeded(scripts.sediment(directory, "run", "job.lua", "-q",
       "--store", PATH, "--command-config", "client", "--state-dir", "state"))
     assert.equal("", stderr)
+  end)
+
+  it_once("lets a copy stand by only with Read on the election's group", function()
+    local directory, input = support.foreign(), real.fresh "input"
+    assert(assert(admin:topic(input, {})):append("k", "v"))
+    write_client_config(directory)
+    disk.write(directory .. "job.lua", ([[return { topics = { %q }, tables = {},
+      on_record = function() io.popen "kill $PPID":close() end }]]):format(input))
+    local function run(group)
+      return select(2, scripts.sediment(directory, "run", "job.lua", "--follow", "--standby",
+        "--store", PATH, "--command-config", "client", "--state-dir", "state", "--group", group))
+    end
+    assert.matches("1 record in .*; committed", (run(real.fresh "job")))
+    local message, status = run "denied"
+    assert.matches("needs Read on group 'denied.standby'", message)
+    assert.equal(1, status)
   end)
 
   describe("that stops accepting a certificate", function()

@@ -191,6 +191,8 @@ local function run(world, step, while_running)
   job.may_reset = job.may_reset or reset or may_rebuild
   job.kept = job.kept or choice == "keep"
   local words = { "run", job.name .. ".lua", "--store", "store", CHOICES[choice] }
+  local stands_by = step.standby and not choice and world:has_release "0.7.0"
+  if stands_by then words[#words + 1] = "--standby" end
   if while_running then words[#words + 1] = "--follow" end
   local process = world:start_reader(words, step)
   if while_running then while_running(process) end
@@ -235,6 +237,7 @@ jobs.steps.follow_job = {
   draw = function(r)
     local step = draw_job(r)
     step.key, step.grow = draw.key(r), r:chance(0.6) or nil
+    step.standby = r:chance(0.5) or nil
     return step
   end,
   run = function(world, step, topic)

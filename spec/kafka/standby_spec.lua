@@ -1,0 +1,66 @@
+-- sediment run --standby on one broker.
+local disk = require "disk"
+local real = require "kafka.real"
+local scripts = require "scripts"
+local standbys = require "standbys"
+local support = require "support"
+
+local SCRIPT = [[
+  io.stdout:setvbuf "line"
+  require("sediment.scheduler.retry").longest_pause_ms = 100
+  local name, calls = ..., 0
+  return { group = name, topics = { name }, tables = { [name .. ".n"] = {} },
+    on_record = function(r, db)
+      calls = calls + 1
+      local total = assert(db[name .. ".n"]:incr("n", 1, { init = 0 }))
+      print(("%s: total %d, call %d"):format(r.value, total, calls))
+    end }]]
+local SETTINGS = [[
+heartbeat.interval.ms=200
+partition.assignment.strategy=roundrobin
+group.instance.id=same
+]]
+
+describe("sediment run --standby on a cluster", function()
+  after_each(function()
+    standbys.kill_all()
+    real.close_all()
+    support.cleanup()
+  end)
+
+  it("hands over at a signal, and starts afresh after it was fenced", function()
+    local directory, input, store, name = support.foreign(), real.topic_of()
+    disk.write(directory .. "s.lua", SCRIPT)
+    disk.write(directory .. "client", SETTINGS)
+    local function start(state)
+      return standbys.start(directory, name, "--standby", "--store", real.PATH,
+        "--command-config=client", "--state-dir", state)
+    end
+    local first = start "first"
+    first:await "this copy runs the job"
+    local second = start "second"
+    second:await "standing by"
+    assert(input:append("k", "a"))
+    assert.not_matches("standing by", first:await "a: total 1")
+    assert.matches("status 143", first:stop())
+    assert(input:append("k", "b"))
+    assert.matches("b: total 2", second:await "^b:")
+    assert(real.await(60, function() return store:group(name).offsets[name][0].offset == 2 end))
+
+    support.succeeded(scripts.sediment(directory, "run", "s.lua", name, "--store", real.PATH,
+      "--state-dir=single"))
+    assert(input:append("k", "c"))
+    second:await "standing by"
+    assert.matches("this copy runs the job.*c: total 3, call 1", second:await "^c:")
+    assert.matches("status 143", second:stop())
+  end)
+
+  it("rejects a checkpoint, which the other machines lack", function()
+    local directory = support.foreign()
+    local script = 'return { topics = {"t"}, checkpoint = true, on_record = type }'
+    disk.write(directory .. "s.lua", script)
+    local _, message = scripts.sediment(directory, "run", "s.lua", "--follow", "--standby",
+      "--store", real.PATH)
+    assert.matches("needs the state in tables", message)
+  end)
+end)
