@@ -13,8 +13,7 @@ function mirrored.report(store, topic, is_complete, changes)
     target = { path = "store" },
   })
   status:read()
-  status:begin_pass()
-  if is_complete then status:complete_pass() end
+  if is_complete then status:complete_pass(core.now(store)) end
   local stats = { name = "edge", state = "stopped", lag = 0, success_ms = core.now(store) }
   for name, value in pairs(changes or {}) do stats[name] = value end
   status:write(stats)

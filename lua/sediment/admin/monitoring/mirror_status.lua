@@ -35,9 +35,8 @@ local LAYOUT = {
   },
 }
 
---- The statuses of the mirrors that work only while this program calls them.
----@type table<{ group: string, topic: string, home: string }, true>
-mirror_status.blocking = setmetatable({}, { __mode = "k" })
+--- The `peer` of each mirror that works only while this program calls it.
+mirror_status.blocking = {} ---@type table<string, true>
 
 mirror_status.shorten = status_text.shorten
 

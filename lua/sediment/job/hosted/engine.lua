@@ -10,6 +10,7 @@ local ends = require "sediment.job.input.ends"
 local errors = require "sediment.base.errors"
 local fiber_id = require "sediment.scheduler.fiber_id"
 local job_status = require "sediment.local.job_status"
+local mirror_status = require "sediment.admin.monitoring.mirror_status"
 local new_host = require "sediment.job.hosted.host"
 local watch_outer_writes = require "sediment.job.hosted.outer_writes"
 local offsets = require "sediment.local.offsets"
@@ -255,8 +256,9 @@ end
 
 -- A program that calls a mirror and a job in turns would otherwise wait for ever.
 local function awaits_paused_mirror(self, source)
-  if self.scheduler ~= Scheduler.blocking or not source.awaited_mirror then return false end
-  return source.mirror_list ~= self.old_mirrors and source.mirrors.is_paused(source.awaited_mirror)
+  local mirror = source.mirrors ~= self.old_mirrors and source.awaited_mirror
+  if not mirror or self.scheduler ~= Scheduler.blocking then return false end
+  return mirror.state == "stopped" or mirror_status.blocking[mirror.peer]
 end
 
 -- A standby, or one member of a cluster's group, learns of the other partitions from the commits.
@@ -291,7 +293,7 @@ local function begin_pass(self)
   self.goal = input_ends(self)
   if not self.goal then return end
   self.passes, self.view_pass = self.passes + 1, self.script.views and ViewPass.new(self)
-  self.old_mirrors = self.run and self.run.source.mirror_list
+  self.old_mirrors = self.run and self.run.source.mirrors
   if self.run then self.run:distrust_inputs() end
 end
 

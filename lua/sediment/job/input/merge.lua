@@ -94,14 +94,6 @@ local function is_unknown(queue)
   return not is_full
 end
 
--- On a cluster, a poll is empty only if all partitions pause at once.
-local function note_drained(self)
-  local backend = self.consumer.backend
-  for _, queue in ipairs(self.queues) do
-    if is_unknown(queue) then queue.drained = backend:is_drained(queue.topic, queue.partition) end
-  end
-end
-
 local function poll(self, timeout_ms)
   local list = must(self.consumer:poll { max = self.poll_max, timeout_ms = timeout_ms })
   local largest, full, at = 1, {}, 0
@@ -124,10 +116,15 @@ local function poll(self, timeout_ms)
   for queue in pairs(full) do set_paused(self, queue, true) end
   if list[1] then
     self.poll_max = math.min(POLL_MAX, 2 * self.poll_max, math.ceil(self.capacity / largest))
-    if not self.is_local then note_drained(self) end
-    return
+    if self.is_local then return end
   end
-  for _, queue in ipairs(self.queues) do queue.drained = not queue.paused end
+  for _, queue in ipairs(self.queues) do
+    if not list[1] then
+      queue.drained = not queue.paused
+    elseif is_unknown(queue) then -- On a cluster, an empty poll needs a pause in all partitions.
+      queue.drained = self.consumer.backend:is_drained(queue.topic, queue.partition)
+    end
+  end
 end
 
 local function is_before(a, b)
@@ -172,8 +169,7 @@ end
 -- Whether an empty partition may yet get an older record than this one.
 local function must_wait(self, queue, record)
   if self.follow and record.offset >= queue.released then return true end
-  if not self.mirror_list[1] then return false end
-  self.awaited_mirror = self.mirrors:find_awaited(self.mirror_list, record)
+  self.awaited_mirror = self.mirrors and self.find_awaited(record)
   return self.awaited_mirror ~= nil
 end
 
@@ -219,7 +215,7 @@ local function begin_wait(self)
 end
 
 local function end_wait(self)
-  if self.mirrors then self.mirror_list = self.mirrors:list() end
+  if self.mirrors then self.mirrors = self.list_mirrors() end
   for _, queue in ipairs(self.queues) do
     queue.released, queue.drained = queue.seen or queue.released, false
   end
@@ -253,10 +249,10 @@ end
 
 --- Like `read` in a run that does not follow, with the given ends of the partitions.
 function Merge:read_before(log_ends, max)
-  local follow, mirror_list = self.follow, self.mirror_list
-  self.follow, self.ends, self.mirror_list = false, log_ends, {}
+  local follow, mirrors = self.follow, self.mirrors
+  self.follow, self.ends, self.mirrors = false, log_ends, nil
   local spans = self:read(max, 0)
-  self.follow, self.ends, self.mirror_list = follow, nil, mirror_list
+  self.follow, self.ends, self.mirrors = follow, nil, mirrors
   if spans[1] then return spans end
   for _, queue in ipairs(self.queues) do queue.drained = false end
   return spans
@@ -297,7 +293,6 @@ return function(inner, script, follow, pace)
   local self = {
     inner = inner, follow = follow, idle_ms = script.idle_ms, ranks = {}, by_topic = {},
     queues = {}, poll_max = 1, is_merged = true, is_caught_up = false, pace = pace,
-    mirror_list = {},
   }
   for rank, topic in ipairs(script.reads) do self.ranks[topic], self.by_topic[topic] = rank, {} end
   inner.consumer.backend:read_into(nil)

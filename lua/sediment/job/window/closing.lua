@@ -5,6 +5,7 @@ local check = require "sediment.base.check"
 local core = require "sediment.core"
 local ends = require "sediment.job.input.ends"
 local errors = require "sediment.base.errors"
+local mirrors = require "sediment.job.window.mirrors"
 local partitions = require "sediment.job.input.partitions"
 local take_options = require "sediment.job.window.options"
 local usage = require "sediment.base.usage"
@@ -34,6 +35,7 @@ local IN_ON_CLOSE = "%s\n  in on_close of key %s in the window from %.0f to %.0f
 ---@field headers? table[]|false of the last input record
 ---@field clock number the latest reading of the store's clock
 ---@field try function the script's method, which a host may wrap
+---@field mirror_waits table belongs to mirrors.lua
 ---@field on_late sediment.window.late set by the runner
 local Set = {}
 Set.__index = Set
@@ -43,7 +45,7 @@ Set.__index = Set
 ---@return sediment.window.set
 function Set.new(run, outbox)
   local self = { run = run, outbox = outbox, list = {}, has_begun = false, is_due = false }
-  self.clock, self.try = -math.huge, run.script.try
+  self.clock, self.try, self.mirror_waits = -math.huge, run.script.try, {}
   return setmetatable(self, Set)
 end
 
@@ -208,6 +210,13 @@ local function is_overdue(self, window, now)
   return window.first_end + window.grace <= now
 end
 
+local function goal_of(run, window, time)
+  local list = mirrors.list(run)
+  if mirrors.find_awaited(run, list, { due = window.first_end + window.grace }) then return nil end
+  for _, mirror in ipairs(list) do time = math.min(time, mirror.time) end
+  return { time = time, ends = ends.of(run.source.topics) }
+end
+
 -- Later windows stay usable, as for the next file of old records. A shorter window closes first,
 -- because its on_close may add to this one.
 local function idle_time(self, window)
@@ -228,10 +237,7 @@ function Set:follow_clock(source)
   if source.is_caught_up then self.outliers.found = {} end
   for _, window in ipairs(self.list) do
     local now = window.idle and not window.goal and self.outbox.now()
-    if now and is_overdue(self, window, now) then
-      local time = source.mirrors:complete_until(window.first_end + window.grace, now)
-      window.goal = time and { time = time, ends = ends.of(source.topics) }
-    end
+    if now and is_overdue(self, window, now) then window.goal = goal_of(self.run, window, now) end
     if window.goal and ends.reached(window.goal.ends, source:positions()) then
       local time = idle_time(self, window)
       window.goal, window.first_end = nil, nil

@@ -1,68 +1,53 @@
 -- How far the mirrors from clusters have filled a job's local inputs. A mirror copies one partition
 -- after the other, and can be cut off, so an empty partition need not be idle.
-local check = require "sediment.base.check"
 local core = require "sediment.core"
 local groups = require "sediment.local.groups"
 local mirror_status = require "sediment.admin.monitoring.mirror_status"
 
-local PATIENCE_MS = 60000
-local WAITS = "the windows wait for mirror %s of topic '%s'; let it catch up, or retire it: " ..
-  "stop it, and delete the group %s with `sediment groups --delete`"
+local mirrors = {}
 
----@class sediment.window.mirror
----@field group string
+local PATIENCE_MS = 60000
+local WAITS = "the windows wait for mirror '%s' of topic '%s'; let it catch up, or retire it: " ..
+  "stop it, and delete the group '%s.status' with `sediment groups --delete`"
+
+---@class sediment.window.mirror: sediment.mirror_status
 ---@field topic string
----@field status sediment.mirror_status
 ---@field ends table<integer, { offset: integer }> of the topic after the last complete pass
 ---@field time number the topic has all records from before it
 
----@class sediment.window.mirrors
----@field run sediment.job.run
----@field waits table<string, { complete_ms: integer, since: number }> by topic and group
-local Mirrors = {}
-Mirrors.__index = Mirrors
-
----@param run sediment.job.run
----@return sediment.window.mirrors
-function Mirrors.new(run) return setmetatable({ run = run, waits = {} }, Mirrors) end
-
 -- Release 0.6.0 saved no `complete_ms`, and its mirror may have been retired long ago.
-local function mirror_of(group, topic, commits)
-  local status = commits and commits[0] and mirror_status.decode(commits[0].metadata)
-  if not (status and status.complete_ms) then return nil end
-  local is_current = status.lag == 0 and not status.error
-  return {
-    group = group, topic = topic, status = status, ends = status.complete_ms > 0 and commits or {},
-    time = is_current and status.complete_ms or 0,
-  }
+local function mirror_of(topic, commits)
+  local mirror = commits[0] and mirror_status.decode(commits[0].metadata) ---@type table?
+  if not (mirror and mirror.complete_ms) then return nil end
+  mirror.topic, mirror.ends = topic, mirror.complete_ms > 0 and commits or {}
+  mirror.time = mirror.lag == 0 and not mirror.error and mirror.complete_ms or 0
+  return mirror
 end
 
 --- Call it before reading the partitions that the result is to cover.
----@return sediment.window.mirror[]
-function Mirrors:list()
-  local run, list = self.run, {}
-  local store = run.options.store
+---@type fun(run: sediment.job.run): sediment.window.mirror[]
+function mirrors.list(run)
+  local store, list = run.options.store, {}
   if run.is_cluster or not core.peek_topic(store, "__sediment_mirrors") then return list end
-  for name, group in pairs(groups.look(store)) do
+  for _, group in pairs(groups.look(store)) do
     for _, topic in ipairs(run.script.reads) do
-      list[#list + 1] = mirror_of(name, topic, group.topics[topic])
+      list[#list + 1] = mirror_of(topic, group.topics[topic] or {})
     end
   end
   return list
 end
 
 -- A single run is too short to wait, so it counts from the mirror's last success.
-local function note_wait(self, mirror)
-  local run, status, key = self.run, mirror.status, mirror.topic .. " " .. mirror.group
-  local now, wait = core.now(run.options.store), self.waits[key]
-  if not wait or wait.complete_ms ~= status.complete_ms then
-    local since = run.options.follow and now or status.success_ms or 0
-    wait = { complete_ms = status.complete_ms, since = since }
-    self.waits[key] = wait
+local function note_wait(run, mirror)
+  local waits, now = run.windows.mirror_waits, core.now(run.options.store)
+  local key = mirror.topic .. " " .. mirror.name
+  if not waits[key] or waits[key].complete_ms ~= mirror.complete_ms then
+    local since = run.options.follow and now or mirror.success_ms or 0
+    waits[key] = { complete_ms = mirror.complete_ms, since = since }
   end
-  if now - wait.since < PATIENCE_MS then return end
-  wait.since = math.huge
-  run.notify(WAITS:format(check.shown(status.name), mirror.topic, check.shown(mirror.group)))
+  if now - waits[key].since < PATIENCE_MS then return end
+  waits[key].since = math.huge
+  run.notify(WAITS:format(mirror.name, mirror.topic, mirror.name))
 end
 
 local function covers(mirror, record)
@@ -71,43 +56,15 @@ local function covers(mirror, record)
   return commit ~= nil and record.offset < commit.offset
 end
 
---- Returns a mirror that may yet deliver an older record than this one.
----@param list sediment.window.mirror[]
----@param record table from a queue of the merge
----@return sediment.window.mirror?
-function Mirrors:find_awaited(list, record)
+--- Returns a mirror that may yet precede a record of the merge, or the time `{ due = ms }`.
+---@type fun(run: sediment.job.run, list: table[], record: table): sediment.window.mirror?
+function mirrors.find_awaited(run, list, record)
   for _, mirror in ipairs(list) do
     if not covers(mirror, record) then
-      note_wait(self, mirror)
+      note_wait(run, mirror)
       return mirror
     end
   end
 end
 
---- Whether the mirror cannot advance while this program blocks.
----@param mirror sediment.window.mirror
----@return boolean
-function Mirrors.is_paused(mirror)
-  for own in pairs(mirror_status.blocking) do
-    local is_same_store = own.home == mirror.status.home
-    if is_same_store and own.group == mirror.group and own.topic == mirror.topic then
-      return true
-    end
-  end
-  return mirror.status.state == "stopped"
-end
-
---- Returns the time until which the inputs are complete, or nil if that is before `needed`.
----@param needed number
----@param now number
----@return number?
-function Mirrors:complete_until(needed, now)
-  local time = now
-  for _, mirror in ipairs(self:list()) do
-    if mirror.time < needed then note_wait(self, mirror) end
-    time = math.min(time, mirror.time)
-  end
-  return time >= needed and time or nil
-end
-
-return Mirrors
+return mirrors

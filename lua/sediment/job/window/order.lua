@@ -1,9 +1,9 @@
 -- Windows need the records of several partitions in the order of time: read one after another, all
 -- but the first partition would be late.
-local Mirrors = require "sediment.job.window.mirrors"
 local Outliers = require "sediment.job.window.outliers"
 local errors = require "sediment.base.errors"
 local merge = require "sediment.job.input.merge"
+local mirrors = require "sediment.job.window.mirrors"
 
 local must = errors.must
 
@@ -25,8 +25,9 @@ function order.source(run)
     grace, size = math.max(grace, window.grace), math.min(size, window.size)
   end
   windows.outliers = Outliers.new(run, grace, size)
-  source.mirrors = Mirrors.new(run)
-  source.mirror_list = source.mirrors:list()
+  function source.list_mirrors() return mirrors.list(run) end
+  function source.find_awaited(record) return mirrors.find_awaited(run, source.mirrors, record) end
+  source.mirrors = mirrors.list(run)
   function source.is_from_future(record, ...)
     local is_ahead = record.timestamp > windows:at_most_now(record.timestamp) + grace + SKEW_MS
     -- The clock may have passed it by the time it leaves its queue.

@@ -275,9 +275,10 @@ end
 
 local function run_step(self, is_awaited)
   local session = self.session --[[@as sediment.mirror.session]]
+  local status = holds_windows(self) and self.status
   if self.waits_for_source then self.source:wait(self.scheduler, session.ends, IDLE_MS) end
   if not session.partition then self.passes = self.passes + 1 end
-  if self.status and not session.partition then self.status:begin_pass() end
+  if status and not session.partition then self.pass_ms = core.now(status.store) end
   self.began_ms, session.is_awaited = core.monotonic_ms(), is_awaited
   local bytes, is_complete = session:step(self.chunk_bytes)
   local took_ms = core.monotonic_ms() - self.began_ms
@@ -287,7 +288,7 @@ local function run_step(self, is_awaited)
   set_state(self, "running")
   self.failures, self.stats.success_ms = 0, core.wall_ms()
   if is_complete then self.completed = self.passes end
-  if is_complete and self.status and self.status:complete_pass() then self.is_changed = true end
+  if is_complete and status and status:complete_pass(self.pass_ms) then self.is_changed = true end
   return choose_pause(self, bytes, took_ms)
 end
 
@@ -391,13 +392,13 @@ end
 --- The program may run a job over the target before it calls the mirror again.
 function Engine:rest()
   if not (self.is_leader and holds_windows(self)) then return end
-  mirror_status.blocking[self.status] = true
+  mirror_status.blocking[self.status.peer] = true
   write_status(self, self.is_changed)
 end
 
 ---@return sediment.mirror.step
 function Engine:close()
-  if self.status then mirror_status.blocking[self.status] = nil end
+  if self.status then mirror_status.blocking[self.status.peer] = nil end
   if self.stats.state ~= "failed" then self.stats.state = "stopped" end
   self.retry:clear()
   write_status(self, true)

@@ -20,8 +20,7 @@ local must = errors.must
 ---@field home string
 ---@field commits table
 ---@field complete_ms? integer only with a cluster as the source; see sediment.mirror_status
----@field pass_ms? integer when the current pass began
----@field ends table<string, table<integer, integer>> after the last complete one, by topic id
+---@field ends table<string, table<integer, integer>> after the last complete pass, by topic id
 local Status = {}
 Status.__index = Status
 
@@ -61,13 +60,9 @@ function Status:read()
   return status
 end
 
---- Windows compare that time with the clock of this store.
-function Status:begin_pass() self.pass_ms = core.now(self.store) end
-
---- Call it once the target has all that the source had then. Returns whether the target has grown.
----@return boolean
-function Status:complete_pass()
-  if not self.complete_ms then return false end
+--- Notes that the target has all that the source had at that time. Returns whether it has grown.
+---@type fun(self: sediment.mirror.engine.status, began_ms: integer): boolean
+function Status:complete_pass(began_ms)
   local topic = must(self.store:topic(self.topic))
   local id, ends, has_grown = core.topic_id(topic), {}, false
   local old = self.ends[id] or {}
@@ -75,7 +70,7 @@ function Status:complete_pass()
     ends[p] = must(topic:latest(p))
     has_grown = has_grown or ends[p] ~= old[p]
   end
-  self.complete_ms, self.ends = self.pass_ms, { [id] = ends }
+  self.complete_ms, self.ends = began_ms, { [id] = ends }
   return has_grown
 end
 
