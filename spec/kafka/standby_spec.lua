@@ -12,6 +12,7 @@ local SCRIPT = [[
   return { group = name, topics = { name }, tables = { [name .. ".n"] = {} },
     on_record = function(r, db)
       calls = calls + 1
+      assert(r.value ~= "bad" and (r.value ~= "d" or calls == 1), "broken")
       local total = assert(db[name .. ".n"]:incr("n", 1, { init = 0 }))
       print(("%s: total %d, call %d"):format(r.value, total, calls))
     end }]]
@@ -45,14 +46,18 @@ describe("sediment run --standby on a cluster", function()
     assert.matches("status 143", first:stop())
     assert(input:append("k", "b"))
     assert.matches("b: total 2", second:await "^b:")
-    assert(real.await(60, function() return store:group(name).offsets[name][0].offset == 2 end))
 
-    support.succeeded(scripts.sediment(directory, "run", "s.lua", name, "--store", real.PATH,
-      "--state-dir=single"))
-    assert(input:append("k", "c"))
-    second:await "standing by"
-    assert.matches("this copy runs the job.*c: total 3, call 1", second:await "^c:")
-    assert.matches("status 143", second:stop())
+    -- With "d", the fenced copy fails before its commit, as it can on a successor's writes.
+    for i, value in ipairs { "c", "d" } do
+      assert(real.await(60, function() return store:group(name).offsets[name][0].offset > i end))
+      support.succeeded(scripts.sediment(directory, "run", "s.lua", name, "--store", real.PATH,
+        "--state-dir=single"))
+      assert(input:append("k", value))
+      second:await "standing by"
+      assert.matches(("total %d, call 1"):format(i + 2), second:await("^" .. value .. ":"))
+    end
+    assert(input:append("k", "bad"))
+    assert.matches("broken.*status 1\n", second:await "^status")
   end)
 
   it("rejects a checkpoint, which the other machines lack", function()

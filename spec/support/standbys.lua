@@ -19,9 +19,9 @@ function Copy:await(pattern)
   local output = ""
   for line in self.pipe:lines() do
     output = output .. line .. "\n"
+    if line:find "^status %d+$" then running[self] = nil end
     if line:find(pattern) then return output end
   end
-  running[self] = nil
   error(("the copy has exited without '%s':\n%s"):format(pattern, output), 2)
 end
 
