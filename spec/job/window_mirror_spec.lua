@@ -67,6 +67,18 @@ describe("the windows over a mirror's target", function()
     assert.equal("0=2 1=2", counts(nil, { "t", "other" }))
   end)
 
+  it("wait for a partition that it has added to the only one", function()
+    assert(store:topic("grown", { retention_ms = -1 }))
+    mirrored.report(store, "grown", true)
+    local script = mirrored.script({ "grown" }, start)
+    script.order, script.idle_ms = nil, nil
+    local job = assert(store:job(script))
+    assert(job:wait() and store:topic("grown", { partitions = 2 }))
+    append("grown", 0, 0, 1)
+    assert(job:wait() and job:close())
+    assert.equal("", fixture.words "minute_counts")
+  end)
+
   it("name the mirror once after a minute, and continue when it is retired", function()
     report(false, { state = "retrying", error = "cut off" })
     append("t", 0, 1, 2)

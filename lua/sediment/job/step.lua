@@ -181,7 +181,7 @@ local function read(run, wake_at)
   run.has_lost_records = not ok or not spans and #run.source.buffer > 0
   if not ok then fail_in_on_corrupt(spans) end
   run.in_hand, run.span = errors.must(spans, message, code), 1
-  if run.windows and window_order.needs_merge(run.source, run.in_hand) then
+  if run.windows and window_order.needs_merge(run.source) then
     run.is_script_current = run.script.commit_every and commit(run)
     errors.fail(committer.RESTART, "partitions were added")
   end

@@ -37,12 +37,12 @@ function mirrors.list(run)
   return list
 end
 
--- A single run is too short to wait, so it counts from the mirror's last success.
-local function note_wait(run, mirror)
+-- A single run is too short to wait, so it counts the time before its start.
+local function note_wait(run, mirror, due)
   local waits, now = run.windows.mirror_waits, core.now(run.options.store)
   local key = mirror.topic .. " " .. mirror.name
   if not waits[key] or waits[key].complete_ms ~= mirror.complete_ms then
-    local since = run.options.follow and now or mirror.success_ms or 0
+    local since = run.options.follow and now or math.max(mirror.success_ms or 0, due)
     waits[key] = { complete_ms = mirror.complete_ms, since = since }
   end
   if now - waits[key].since < PATIENCE_MS then return end
@@ -61,7 +61,7 @@ end
 function mirrors.find_awaited(run, list, record)
   for _, mirror in ipairs(list) do
     if not covers(mirror, record) then
-      note_wait(run, mirror)
+      note_wait(run, mirror, record.due)
       return mirror
     end
   end

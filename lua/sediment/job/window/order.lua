@@ -39,14 +39,9 @@ end
 
 --- Whether the only input has gained a partition, which only a new run can merge.
 ---@param source table
----@param spans table[]
 ---@return boolean
-function order.needs_merge(source, spans)
-  if source.is_merged then return false end
-  for _, span in ipairs(spans) do
-    if span.partition > 0 then return true end
-  end
-  return false
+function order.needs_merge(source)
+  return not source.is_merged and source.consumer.backend:assigned()[2] ~= nil
 end
 
 return order
