@@ -163,8 +163,9 @@ suite=full
 # The first three generate load, so they run during the builds, when they disturb no spec.
 on_broker replicated "$luajit"
 on_broker edge "$luajit"
+disturbances=rolling_restart,late_markers,moved_coordinator,idle_partition,standbys
 on_broker failover "$lua54" failover_newest_librdkafka \
-    'env LIBRDKAFKA=newest DISTURBANCES=rolling_restart,late_markers'
+    "env LIBRDKAFKA=newest DISTURBANCES=$disturbances"
 (suite=repeats && on_broker contract 'lua5.3 lua5.5' contract_lua5.3_lua5.5)
 on_broker cluster "$lua54" cluster_newest_librdkafka "$newest librdkafka"
 on_broker cluster "$luajit"

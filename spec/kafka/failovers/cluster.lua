@@ -36,7 +36,7 @@ end
 
 local function count_nodes(list) return select(2, list:gsub("%d+", "")) end
 
--- A list of { topic, leader, replicas, in_sync }, with one entry for each partition.
+-- A list of { topic, leader, preferred, replicas, in_sync }, with one entry for each partition.
 local function partitions()
   local list, topic = {}, nil
   for line in await("metadata", function() return kcat "-L" end):gmatch "[^\n]+" do
@@ -44,7 +44,7 @@ local function partitions()
     local leader, replicas, in_sync = line:match "leader (%S+), replicas: (%S*), isrs: ([%d,]*)"
     if leader then
       list[#list + 1] = {
-        topic = topic, leader = tonumber(leader),
+        topic = topic, leader = tonumber(leader), preferred = tonumber(replicas:match "%d+"),
         replicas = count_nodes(replicas), in_sync = count_nodes(in_sync),
       }
     end
@@ -59,6 +59,29 @@ function cluster.leader_of(topic)
       if partition.topic == topic then return partition.leader > 0 and partition.leader end
     end
   end)
+end
+
+--- Waits until the groups' coordinator is its preferred node, where it stays, and returns that.
+function cluster.settled_coordinator()
+  return await("the preferred coordinator", function()
+    for _, partition in ipairs(partitions()) do
+      local is_preferred = partition.leader == partition.preferred
+      if partition.topic == cluster.GROUPS then return is_preferred and partition.leader end
+    end
+  end)
+end
+
+--- Makes a node the groups' coordinator. The former one keeps running, and keeps its connections.
+function cluster.move_coordinator(node)
+  local replicas, path = {}, real.DIR .. "/reassignment.json"
+  for i = 1, cluster.NODES do replicas[i] = (node + i - 2) % cluster.NODES + 1 end
+  local plan = '{"version":1,"partitions":[{"topic":"%s","partition":0,"replicas":[%s]}]}'
+  disk.write(path, plan:format(cluster.GROUPS, table.concat(replicas, ",")))
+  local command = 'java -XX:TieredStopAtLevel=1 -cp "$SEDIMENT_CLASSPATH"'
+    .. " org.apache.kafka.tools.reassign.ReassignPartitionsCommand --execute"
+    .. (" --bootstrap-server %s --reassignment-json-file "):format(real.SERVERS)
+  await("the reassignment", function() return real.run(command .. scripts.quote(path)) end)
+  await("the coordinator to move", function() return cluster.leader_of(cluster.GROUPS) == node end)
 end
 
 --- Waits until no broker lists a topic that was deleted.

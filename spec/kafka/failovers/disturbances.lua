@@ -1,10 +1,13 @@
 -- What happens to the cluster. Random choices never depend on timing, so a seed repeats them.
 local cluster = require "kafka.failovers.cluster"
+local disk = require "disk"
+local participants = require "kafka.failovers.participants"
 local patient = require "kafka.patient"
 local real = require "kafka.real"
+local standbys = require "kafka.failovers.standbys"
 local system = require "system"
 
-local by_name = {}
+local by_name = { standbys = standbys }
 
 local function shuffled(r, list)
   for i = #list, 2, -1 do
@@ -119,12 +122,59 @@ function by_name.recreated_topic(world)
   world:load_rates()
 end
 
+-- The poll that takes the assignment asks the former coordinator for the committed offsets.
+function by_name.moved_coordinator(world, r)
+  local former = cluster.settled_coordinator()
+  local node = (former + r:int(0, cluster.NODES - 2)) % cluster.NODES + 1
+  local joiner = world:add(participants.joiner(world))
+  world:expect(joiner, "is not held after its join", function()
+    local group = world.store:group(world.topics.events .. "-" .. joiner.name)
+    return group and group.subscribed and joiner.process:read "held" ~= ""
+  end)
+  world:enter "busy"
+  cluster.move_coordinator(node)
+  world:note("the coordinator has moved from node %d to node %d", former, node)
+  disk.write(joiner.process.path .. ".go", "")
+  world:verify()
+  world:dismiss(joiner)
+end
+
+local function has_window_after(topic, time)
+  for _, record in ipairs(cluster.read(topic)) do
+    if record.value ~= "late" and tonumber(record.key:match "@(%d+)") > time then return true end
+  end
+  return false
+end
+
+function by_name.idle_partition(world)
+  local topics = {}
+  for _, role in ipairs { "events", "totals", "open", "closed" } do
+    topics[role] = world:create(role, real.fresh(role))
+  end
+  cluster.heal()
+  world:enter "busy"
+  local writer = world:add(participants.skewed_writer(world, topics))
+  world:await_phase()
+  local job = world:add(participants.skewed_job(world, topics))
+  -- One accidental pause in the traffic cannot satisfy both rounds.
+  for _ = 1, 2 do
+    local now = os.time() * 1000
+    world:expect(job, "publishes no window while the traffic lasts", function()
+      return has_window_after(topics.closed, now)
+    end)
+  end
+  world:note "the traffic ends"
+  world:verify()
+  world:dismiss(job)
+  world:dismiss(writer)
+end
+
 --- The disturbances that a comma-separated list names, or else all in a random order.
 local function choose(r, list)
   if not list or list == "" then
     return shuffled(r, {
       "killed_leader", "killed_leader", "rolling_restart", "too_few_replicas", "recreated_topic",
-      "late_markers",
+      "late_markers", "moved_coordinator", "idle_partition", "standbys",
     })
   end
   local names = {}

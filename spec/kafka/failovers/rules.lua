@@ -1,5 +1,6 @@
 -- What each participant must have produced once the writers pause. A rule is called with the
 -- world, the participant's process and what kcat has read of each topic. It raises any difference.
+local cluster = require "kafka.failovers.cluster"
 local sediment = require "sediment"
 
 local rules = {}
@@ -50,6 +51,14 @@ local function latest_values(records)
   local values = {}
   for _, record in ipairs(records) do values[record.key] = record.value end
   return values
+end
+
+-- Rows that are not numbers are ignored.
+local function expect_totals(events, rows)
+  local totals, stored = {}, {}
+  for _, record in ipairs(events) do add(totals, record.key, 1) end
+  for key, value in pairs(latest_values(rows)) do stored[key] = tonumber(value) end
+  expect_equal("the total of", totals, stored)
 end
 
 local function expect_commits(world, process, events)
@@ -107,14 +116,11 @@ end
 --- Each record counts once in its key's total, and once in its window or as late. No window closes
 --- twice.
 function rules.window_job(world, process, logs)
-  local totals, windows = {}, {}
+  expect_totals(logs.events, logs.totals)
+  local windows, counted, closed = {}, {}, {}
   for _, record in ipairs(logs.events) do
-    add(totals, record.key, 1)
     add(windows, ("%s@%.0f"):format(record.key, record.timestamp - record.timestamp % WINDOW_MS), 1)
   end
-  local stored, counted, closed = {}, {}, {}
-  for key, value in pairs(latest_values(logs.totals)) do stored[key] = tonumber(value) end
-  expect_equal("the total of", totals, stored)
   for _, record in ipairs(logs.closed) do
     add(counted, record.key, tonumber(record.value) or 1)
     if record.value ~= "late" then
@@ -125,6 +131,21 @@ function rules.window_job(world, process, logs)
   expect_equal("window", windows, counted)
   assert(next(closed), "no window has closed")
   expect_commits(world, process, logs.events)
+end
+
+--- The same for a job with topics of its own.
+function rules.window_job_on(topics)
+  return function(world, process)
+    local logs = {}
+    for _, role in ipairs { "events", "totals", "closed" } do
+      logs[role] = cluster.read(topics[role])
+    end
+    rules.window_job({ store = world.store, topics = topics }, process, logs)
+  end
+end
+
+function rules.standby(totals)
+  return function(_, _, logs) expect_totals(logs.events, cluster.read(totals)) end
 end
 
 function rules.kv(topic)

@@ -34,11 +34,14 @@ function World:note(format, ...)
   if os.getenv "HISTORY" then disk.write(os.getenv "HISTORY", self:report()) end
 end
 
-function World:create(role)
-  patient(self.store.topic, self.store, self.topics[role], {
+--- Creates the history's topic for a role, or another one like it, and returns its name.
+function World:create(role, name)
+  name = name or self.topics[role]
+  patient(self.store.topic, self.store, name, {
     cleanup_policy = CLEANUP_POLICIES[role], partitions = 3, replication = cluster.NODES,
     ["min.insync.replicas"] = 2,
   })
+  return name
 end
 
 --- Writes values that the topic has never had, and a different number of them each time.
@@ -55,12 +58,18 @@ local function remove(self, name)
   end
 end
 
+--- Sends SIGKILL to a participant, which then has no rule to satisfy.
+function World:kill(member)
+  remove(self, member.name)
+  member.process:signal "KILL"
+end
+
 -- The history continues without a participant that has failed, to show the faults of the others.
 local function fail(self, member, problem)
   self:note("FAILED %s: %s", member.name, problem)
   self.failures = self.failures + 1
-  remove(self, member.name)
-  member.process:signal "KILL"
+  member.has_failed = true
+  self:kill(member)
   assert(not member.is_writer, "the history cannot continue without its writers")
 end
 
@@ -106,6 +115,28 @@ function World:await_phase()
   end)
 end
 
+--- Waits until `condition` holds. Otherwise the participant has failed with that problem.
+function World:expect(member, problem, condition)
+  if member.has_failed then return end
+  await(self, { member }, function()
+    return function(_, status)
+      if status then return "exited with status " .. status end
+      if not condition() then return problem end
+    end
+  end)
+end
+
+--- Starts a participant, and returns it.
+function World:add(member)
+  member.process = Process.start(self.directory, member.name, member.command)
+  table.insert(self.members, member)
+  table.insert(self.processes, member.process)
+  return member
+end
+
+--- A name for a participant that a disturbance adds, which may happen several times.
+function World:fresh_name(prefix) return prefix .. "-" .. #self.processes + 1 end
+
 function World:start(r)
   for role in pairs(CLEANUP_POLICIES) do self:create(role) end
   cluster.heal()
@@ -113,10 +144,8 @@ function World:start(r)
   self:enter "idle"
   local nearest = r:int(1, cluster.NODES)
   self:note("kv-follower fetches from node %d", nearest)
-  for i, member in ipairs(participants(self.topics, "rack-" .. nearest)) do
-    member.process = Process.start(self.directory, member.name, member.command)
-    table.insert(self.members, member)
-    table.insert(self.processes, member.process)
+  for i, member in ipairs(participants.permanent(self.topics, "rack-" .. nearest)) do
+    self:add(member)
     -- The first one creates the mirrors' sources.
     if i == 1 then self:await_phase() end
   end
@@ -165,7 +194,6 @@ local function terminate(self, members, may_fail)
       return "exited with status " .. status
     end
   end)
-  self:note "they have ended"
 end
 
 --- Terminates the named participants while the cluster is disturbed.
@@ -174,11 +202,16 @@ function World:terminate(names)
   for _, name in ipairs(names) do chosen[#chosen + 1] = remove(self, name) end
   self:note("terminate %s", table.concat(names, ", "))
   terminate(self, chosen, true)
+  self:note "they have ended"
 end
+
+--- Terminates a participant while the cluster is healthy, unless it has failed.
+function World:dismiss(member) terminate(self, { remove(self, member.name) }) end
 
 function World:terminate_all()
   self:note "terminate the others"
   terminate(self, self.members)
+  self:note "they have ended"
 end
 
 --- How often a participant has logged that it begins to retry.
