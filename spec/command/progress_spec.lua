@@ -22,6 +22,16 @@ describe("the progress of a run", function()
     return p
   end
 
+  it("leaves time for the work if the lag takes long to get", function()
+    local p, calls = begin(true), 0
+    function p.lag() now, calls = now + 500, calls + 1 end
+    for _ = 1, 40 do
+      now = now + 100
+      p:tick()
+    end
+    assert.equal(1, calls)
+  end)
+
   -- So many records a second, of 100 bytes, for so long.
   local function work(p, seconds, a_second)
     for _ = 1, seconds * 10 do

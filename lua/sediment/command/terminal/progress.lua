@@ -83,7 +83,8 @@ end
 local function show(self, now)
   if self.terminal then output.redraw(line(self, now):sub(1, self.width - 1))
   else text.complain(self.name, line(self, now)) end
-  self.drawn, self.due = self.terminal, now + (self.terminal and DRAW_MS or SAY_MS)
+  local rest_ms = 10 * (core.monotonic_ms() - now) -- A distant cluster is slow to report the lag.
+  self.drawn, self.due = self.terminal, now + math.max(rest_ms, self.terminal and DRAW_MS or SAY_MS)
 end
 
 --- Whenever something was done; writes when it is time. Also calls the field `on_tick`.

@@ -172,8 +172,8 @@ end
 
 -- It is only shown, so a failure makes it nil.
 function Stored:lag()
-  local lag = self.consumer:lag()
-  return lag and lag.total
+  if self.is_local then return (self.consumer:lag() or {}).total end
+  return (errors.catch(function() return ends.lag(self.topics, self:positions()) end))
 end
 
 function Stored:note_end()
