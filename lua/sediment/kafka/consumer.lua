@@ -36,7 +36,7 @@ end
 function Backend:poll(max, timeout_ms) return read(self, "poll", max, timeout_ms) end
 function Backend:read_ahead(max, timeout_ms) return read(self, "read_ahead", max, timeout_ms) end
 function Backend:await_rebalance() return self.feed:await_rebalance() end
-function Backend:is_drained(topic, p) return self.feed:is_drained(topic, p) end
+function Backend:is_drained(...) return self.feed:is_drained(...) end
 function Backend:read_into(buffer) self.feed.buffer = buffer end
 
 -- ---------------------------------------------------------------------------------------------------------------------------- commits

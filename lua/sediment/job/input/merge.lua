@@ -26,6 +26,7 @@ local POLL_MAX, MIRROR_POLL_MS = 500, 250
 ---@field released number the records before this offset need not wait for idle partitions
 ---@field seen? integer the log end when the present wait began
 ---@field drained boolean the partition had no unread record when it was last polled
+---@field goal? integer on a cluster: its end at some time after the last wait
 ---@field time? integer the greatest plausible timestamp so far, in a job with windows
 ---@field dated integer the records after this index are tombstones whose place may yet change
 ---@field paused boolean
@@ -96,7 +97,7 @@ end
 
 local function poll(self, timeout_ms)
   local list = must(self.consumer:poll { max = self.poll_max, timeout_ms = timeout_ms })
-  local largest, full, at = 1, {}, 0
+  local largest, full, at, backend = 1, {}, 0, self.consumer.backend
   local function following(i) return list[at + i] end
   for i, record in ipairs(list) do
     at = i
@@ -121,8 +122,8 @@ local function poll(self, timeout_ms)
   for _, queue in ipairs(self.queues) do
     if not list[1] then
       queue.drained = not queue.paused
-    elseif is_unknown(queue) then -- On a cluster, an empty poll needs a pause in all partitions.
-      queue.drained = self.consumer.backend:is_drained(queue.topic, queue.partition)
+    elseif not queue.drained then -- On a cluster, an empty poll needs a pause in all partitions.
+      queue.drained, queue.goal = backend:is_drained(queue.topic, queue.partition, queue.goal)
     end
   end
 end
@@ -217,7 +218,7 @@ end
 local function end_wait(self)
   if self.mirrors then self.mirrors = self.list_mirrors() end
   for _, queue in ipairs(self.queues) do
-    queue.released, queue.drained = queue.seen or queue.released, false
+    queue.released, queue.drained, queue.goal = queue.seen or queue.released, false, nil
   end
   self.wait_until = nil
 end
@@ -254,7 +255,7 @@ function Merge:read_before(log_ends, max)
   local spans = self:read(max, 0)
   self.follow, self.ends, self.mirrors = follow, nil, mirrors
   if spans[1] then return spans end
-  for _, queue in ipairs(self.queues) do queue.drained = false end
+  for _, queue in ipairs(self.queues) do queue.drained, queue.goal = false, nil end
   return spans
 end
 

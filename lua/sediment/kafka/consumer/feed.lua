@@ -180,7 +180,7 @@ local function are_ends(self)
   end
   local ends = must(self.source:ends(list))
   for i, place in ipairs(unsure) do
-    place.sure = self.polls
+    place.sure, place.log_end = self.polls, ends[i]
     if place.position < ends[i] then place.at_end, good = false, false end
   end
   return good
@@ -306,12 +306,14 @@ function Feed:poll(max, timeout_ms, one_place)
   fail(code, message)
 end
 
---- Whether the polls so far have returned all that a partition had at the time of the last one.
-function Feed:is_drained(topic, p)
+--- Whether the polls so far have returned all that a partition has. It may also return that end,
+--- which saves a request if it is passed as `goal` next time.
+function Feed:is_drained(topic, p, goal)
   local place = place_at(self, topic, p)
-  if not (place and place.at_end) or place.paused or place.waiting > 0 then return false end
-  if place.sure ~= self.polls then are_ends(self) end
-  return place.at_end ~= false
+  if not (place and place.at_end) or place.paused or place.waiting > 0 then return false, goal end
+  if not goal and place.sure ~= self.polls then are_ends(self) end
+  goal = goal or place.log_end
+  return place.position >= goal, goal
 end
 
 --- For consumer/iterator.lua: records of one place, whose position stays before them.
