@@ -79,6 +79,12 @@ describe("the windows over a mirror's target", function()
     assert.equal("", fixture.words "minute_counts")
   end)
 
+  it("do not wait for its old name", function()
+    append("t", 0, 1)
+    report(true, { name = "renamed" })
+    assert.equal("0=1", counts())
+  end)
+
   it("name the mirror once after a minute, and continue when it is retired", function()
     report(false, { state = "retrying", error = "cut off" })
     append("t", 0, 1, 2)

@@ -9,8 +9,8 @@ function mirrored.report(store, topic, is_complete, changes)
   assert(store:topic "__sediment_mirrors"
     or store:topic("__sediment_mirrors", { cleanup_policy = "compact" }))
   local status = Status.new(store, "target", {
-    name = "edge", topic = topic, target_topic = topic, source = { path = "kafka://cluster:9092" },
-    target = { path = "store" },
+    name = changes and changes.name or "edge", topic = topic, target_topic = topic,
+    source = { path = "kafka://cluster:9092" }, target = { path = "store" },
   })
   status:read()
   if is_complete then status:complete_pass(core.now(store)) end

@@ -35,8 +35,8 @@ local function is_valid(store, name, commit, ids)
 end
 
 --- The groups with the commits that count, and those that do not beside them: { name = { topics=, stale=, empty_since= } }.
-function groups.look(store, only)
-  local found, ids = offsets.all(store, only), {}
+function groups.look(store, only, name_part)
+  local found, ids = offsets.all(store, only, name_part), {}
   for _, g in pairs(found) do
     local topics, stale = {}, {}
     for name, partitions in pairs(g.topics) do

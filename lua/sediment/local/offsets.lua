@@ -419,12 +419,12 @@ end
 -- ---------------------------------------------------------------------------------------------------------------------- of all groups
 
 --- { group = { topics = { topic = { [partition] = commit } }, empty_since = ms or nil } }, of all or `only` one.
-function offsets.all(store, only)
+function offsets.all(store, only, name_part)
   local state = kept(store)
   if not state then return {} end
   local groups = {}
   for key, value in records_of(state, only) do
-    local said = offsets.decode_key(key)
+    local said = key:find(name_part or "", 1, true) and offsets.decode_key(key)
     local group = said and (groups[said.group] or { topics = {} })
     if said then groups[said.group] = group end
     if said and said.topic then

@@ -45,7 +45,7 @@ local NOT_COMMITTED = "the job has to start again, so its last output was not co
 ---@field is_transient? boolean the failure that it retries
 ---@field repeated table<string, true> the notices since that began
 ---@field goal? sediment.job.offsets of the current pass
----@field old_mirrors? sediment.window.mirror[] as the run knew them before that
+---@field old_mirrors? table as the run knew them before that
 ---@field view_pass? sediment.job.view_pass
 ---@field passes integer
 ---@field completed integer

@@ -213,7 +213,7 @@ end
 local function goal_of(run, window, time)
   local list = mirrors.list(run)
   if mirrors.find_awaited(run, list, { due = window.first_end + window.grace }) then return nil end
-  for _, mirror in ipairs(list) do time = math.min(time, mirror.time) end
+  for _, mirror in pairs(list) do time = math.min(time, mirror.time) end
   return { time = time, ends = ends.of(run.source.topics) }
 end
 

@@ -16,31 +16,29 @@ local WAITS = "the windows wait for mirror '%s' of topic '%s'; let it catch up, 
 ---@field time number the topic has all records from before it
 
 -- Release 0.6.0 saved no `complete_ms`, and its mirror may have been retired long ago.
-local function mirror_of(topic, commits)
+local function add(list, topic, commits)
   local mirror = commits[0] and mirror_status.decode(commits[0].metadata) ---@type table?
-  if not (mirror and mirror.complete_ms) then return nil end
+  if not (mirror and mirror.complete_ms) then return end
   mirror.topic, mirror.ends = topic, mirror.complete_ms > 0 and commits or {}
   mirror.time = mirror.lag == 0 and not mirror.error and mirror.complete_ms or 0
-  return mirror
+  local id = topic .. "/" .. (mirror.source_id or "") -- A renamed mirror continues that progress.
+  if not list[id] or list[id].complete_ms < mirror.complete_ms then list[id] = mirror end
 end
 
 --- Call it before reading the partitions that the result is to cover.
----@type fun(run: sediment.job.run): sediment.window.mirror[]
+---@type fun(run: sediment.job.run): table<string, sediment.window.mirror>
 function mirrors.list(run)
   local store, list = run.options.store, {}
   if run.is_cluster or not core.peek_topic(store, "__sediment_mirrors") then return list end
-  for _, group in pairs(groups.look(store)) do
-    for _, topic in ipairs(run.script.reads) do
-      list[#list + 1] = mirror_of(topic, group.topics[topic] or {})
-    end
+  for _, group in pairs(groups.look(store, nil, ".status")) do
+    for _, topic in ipairs(run.script.reads) do add(list, topic, group.topics[topic] or {}) end
   end
   return list
 end
 
 -- A single run is too short to wait, so it counts the time before its start.
-local function note_wait(run, mirror, due)
+local function note_wait(run, key, mirror, due)
   local waits, now = run.windows.mirror_waits, core.now(run.options.store)
-  local key = mirror.topic .. " " .. mirror.name
   if not waits[key] or waits[key].complete_ms ~= mirror.complete_ms then
     local since = run.options.follow and now or math.max(mirror.success_ms or 0, due)
     waits[key] = { complete_ms = mirror.complete_ms, since = since }
@@ -57,11 +55,11 @@ local function covers(mirror, record)
 end
 
 --- Returns a mirror that may yet precede a record of the merge, or the time `{ due = ms }`.
----@type fun(run: sediment.job.run, list: table[], record: table): sediment.window.mirror?
+---@type fun(run: sediment.job.run, list: table, record: table): sediment.window.mirror?
 function mirrors.find_awaited(run, list, record)
-  for _, mirror in ipairs(list) do
+  for key, mirror in pairs(list) do
     if not covers(mirror, record) then
-      note_wait(run, mirror, record.due)
+      note_wait(run, key, mirror, record.due)
       return mirror
     end
   end

@@ -288,7 +288,10 @@ local function run_step(self, is_awaited)
   set_state(self, "running")
   self.failures, self.stats.success_ms = 0, core.wall_ms()
   if is_complete then self.completed = self.passes end
-  if is_complete and status and status:complete_pass(self.pass_ms) then self.is_changed = true end
+  if is_complete and status then
+    status:complete_pass(self.pass_ms)
+    self.is_changed = true
+  end
   return choose_pause(self, bytes, took_ms)
 end
 
@@ -385,7 +388,7 @@ function Engine:step(is_awaited)
   local pause_ms = ok and outcome or handle_failure(self, outcome)
   if self.session then self.session.pause_ms = pause_ms end
   local ends_a_wait = is_awaited and self.completed > completed_before
-  write_status(self, ends_a_wait and (self.is_changed or holds_windows(self)))
+  write_status(self, ends_a_wait and self.is_changed)
   return result(self, math.min(left_ms or pause_ms, LONGEST_IDLE_MS))
 end
 

@@ -60,18 +60,11 @@ function Status:read()
   return status
 end
 
---- Notes that the target has all that the source had at that time. Returns whether it has grown.
----@type fun(self: sediment.mirror.engine.status, began_ms: integer): boolean
+---@param began_ms integer the target now has all that the source had at this time
 function Status:complete_pass(began_ms)
-  local topic = must(self.store:topic(self.topic))
-  local id, ends, has_grown = core.topic_id(topic), {}, false
-  local old = self.ends[id] or {}
-  for p = 0, must(topic:partitions()) - 1 do
-    ends[p] = must(topic:latest(p))
-    has_grown = has_grown or ends[p] ~= old[p]
-  end
-  self.complete_ms, self.ends = began_ms, { [id] = ends }
-  return has_grown
+  local topic, ends = must(self.store:topic(self.topic)), {}
+  for p = 0, must(topic:partitions()) - 1 do ends[p] = must(topic:latest(p)) end
+  self.complete_ms, self.ends = began_ms, { [core.topic_id(topic)] = ends }
 end
 
 local function offset_to_commit(self, topic, p, progress)
