@@ -298,7 +298,7 @@ describe("three brokers", function()
     end
     local said, count, failures = finish()
     local acknowledged, n = ledger.of(said)
-    assert.same({ count, "" }, { n, failures })
+    assert.same({ count, "", "" }, { n, failures, (said:gsub("%d+ %d+\n", "")) })
     assert.equal(count, ledger.check(topic, acknowledged))
     assert.equal("", nginx:errors())
   end)
