@@ -36,8 +36,8 @@ local function check_compaction(self, topic, p, from, to)
   self.run.notify(COMPACTED:format(topic))
 end
 
--- Reading has continued at `offset`, and will next at `after`.
-local function observe(self, topic, p, offset, after)
+-- Reading has continued at `offset`, and will next at `after`. `starts` saves requests.
+local function observe(self, topic, p, offset, after, starts)
   local positions = self.run.positions
   self.expected[topic] = self.expected[topic] or {}
   local expected = self.expected[topic][p] or positions:committed(topic, p)
@@ -49,8 +49,9 @@ local function observe(self, topic, p, offset, after)
   end
   if not expected or offset <= expected then return end
   -- Compaction, transactions and other members of the group also leave gaps.
-  local log, index = self.run.source:log(topic, p)
-  local to = math.min(offset, log:earliest(index) or 0)
+  local name, log, index = topic .. "-" .. p, self.run.source:log(topic, p)
+  starts[name] = starts[name] or log:earliest(index) or 0
+  local to = math.min(offset, starts[name])
   if to <= expected then return end
   expected = math.max(expected, positions:committed(topic, p) or 0)
   if to > expected then self.run.notify(DELETED:format(topic, p, expected, to - 1)) end
@@ -66,10 +67,10 @@ end
 
 ---@param spans table[] as the source's `read` returns them
 function SkippedRecords:check_read(spans)
-  local buffer = self.run.source.buffer
+  local buffer, starts = self.run.source.buffer, {}
   for _, span in ipairs(spans) do
     local first, last = buffer:offset(span.first), buffer:offset(span.last)
-    observe(self, span.topic, span.partition, first, last + 1)
+    observe(self, span.topic, span.partition, first, last + 1, starts)
     local has_gaps = last - first > span.last - span.first
     if has_gaps and self.needs_all then check_gaps(self, span) end
   end
@@ -81,7 +82,7 @@ function SkippedRecords:check_positions()
   for topic, offsets in pairs(self.run.source:moved()) do
     local expected = self.expected[topic] or {}
     for p, offset in pairs(offsets) do
-      if offset ~= expected[p] then observe(self, topic, p, offset, offset) end
+      if offset ~= expected[p] then observe(self, topic, p, offset, offset, {}) end
     end
   end
 end
