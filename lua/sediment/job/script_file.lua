@@ -43,7 +43,7 @@ end
 --- Replaces the script after a run that has discarded some of its work. Its chunk has run before,
 --- so the cause of a failure may pass.
 ---@param script table with a function `reload`, unless it was passed as a table
----@param options sediment.job.options
+---@param options table of the run; only `needs_fresh_script` counts
 ---@param notify fun(message: string)
 ---@return table
 function File.refresh(script, options, notify)

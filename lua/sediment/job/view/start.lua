@@ -53,7 +53,7 @@ function start.prepare(script, options, host)
     if script.views[name] then find_topic(options, name .. MEMO) end
     local topic = find_topic(options, name)
     if not (topic or script.views[name]) then missing = missing or name end
-    has_expiry = has_expiry or topic and must(topic:config())["key.expiry"]
+    if topic and must(topic:config())["key.expiry"] then has_expiry = true end
   end
   if missing then errors.fail("unknown_topic", transient.note(MISSING:format(missing))) end
   for name in pairs(script.views) do

@@ -53,7 +53,7 @@ function Status:read()
   if not commit then return nil end
   local status = mirror_status.decode(commit.metadata)
   if not status then
-    errors.fail("exists", "group '%s' belongs to consumers; give the mirror another name",
+    return errors.fail("exists", "group '%s' belongs to consumers; give the mirror another name",
       self.group)
   end
   self.complete_ms = self.complete_ms and (status.complete_ms or 0)
