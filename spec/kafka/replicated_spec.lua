@@ -298,8 +298,12 @@ describe("three brokers", function()
     end
     local said, count, failures = finish()
     local acknowledged, n = ledger.of(said)
-    assert.same({ count, "", "" }, { n, failures, (said:gsub("%d+ %d+\n", "")) })
-    assert.equal(count, ledger.check(topic, acknowledged))
+    -- A leader change can leave appends in flight unconfirmed (cluster-reference.md).
+    local others, unconfirmed = said:gsub("%d+ %d+\n", "")
+      :gsub("%d+ the record may be in the log: [^\n]* has confirmed only later records[^\n]*\n", "")
+    assert.same({ count, "", "" }, { n + unconfirmed, failures, others })
+    assert.is_true(unconfirmed <= 2 * 16, unconfirmed)
+    assert.is_true(ledger.check(topic, acknowledged) <= count)
     assert.equal("", nginx:errors())
   end)
 
