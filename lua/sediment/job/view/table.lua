@@ -133,7 +133,7 @@ function View:refresh(id, is_rebuild, text)
   if text and not failure then self.has_succeeded = true end
   local is_in_view = failure and (self.replaces_rows or has_results(self, id, old))
   if is_in_view and failures.is_postponed(self, "row", id, failure, is_rebuild) then return end
-  if self.old_kind and is_early_join(self, call, old) then return end
+  if self.phases and self.old_kind and is_early_join(self, call, old) then return end
   if failure or self.failing > 0 then failures.set(self, "row/" .. id, failure) end
   write_results(self, call)
   local facts = memo.format_facts(call.facts, call.length)
