@@ -271,26 +271,10 @@ static rd_kafka_topic_partition_list_t *one(const char *topic, int32_t partition
   return list;
 }
 
-/* A partition that is not being read, as after an offset out of range, cannot be sought in. */
-static rd_kafka_resp_err_t restart(sdk_member *m, const char *topic, int32_t partition, int64_t offset) {
-  rd_kafka_topic_partition_list_t *list = one(topic, partition, offset);
-  rd_kafka_resp_err_t err = reassign(m, list);
-  rd_kafka_topic_partition_list_destroy(list);
-  return err;
-}
-
 /* Before 2.1, rd_kafka_seek_partitions waits for as many microseconds as it is given milliseconds. */
 static int seek_timeout(int ms) {
   if (rd_kafka_version() >= 0x02010000 || ms <= 0) return ms;
   return ms < INT32_MAX / 1000 ? ms * 1000 : INT32_MAX;
-}
-
-static rd_kafka_resp_err_t seek(sdk_member *m, const char *topic, int32_t partition, int64_t offset, int timeout_ms) {
-  rd_kafka_topic_partition_list_t *list = one(topic, partition, offset);
-  rd_kafka_resp_err_t err = sdk_taken(rd_kafka_seek_partitions(m->rk, list, seek_timeout(timeout_ms)));
-  if (!err) err = list->elems[0].err;
-  rd_kafka_topic_partition_list_destroy(list);
-  return err;
 }
 
 /* librdkafka stops and starts partitions after rd_kafka_assign has returned, and a start overrides a seek. */
@@ -306,8 +290,13 @@ static void drop_waiting(sdk_member *m, const char *topic, int32_t partition) {
 
 int sdk_member_seek(sdk_member *m, const char *topic, int32_t partition, int64_t offset, int timeout_ms) {
   if (!is_own(m, topic, partition)) return not_own(topic, partition);
-  rd_kafka_resp_err_t err = seek(m, topic, partition, offset, timeout_ms);
-  if (err == RD_KAFKA_RESP_ERR__STATE || is_restarting(err)) err = restart(m, topic, partition, offset);
+  rd_kafka_topic_partition_list_t *at = one(topic, partition, offset);
+  int timeout = seek_timeout(timeout_ms);
+  rd_kafka_resp_err_t err = sdk_taken(rd_kafka_seek_partitions(m->rk, at, timeout));
+  if (!err) err = at->elems[0].err;
+  /* A partition that is not being read, as after an offset out of range, cannot be sought in. */
+  if (err == RD_KAFKA_RESP_ERR__STATE || is_restarting(err)) err = reassign(m, at);
+  rd_kafka_topic_partition_list_destroy(at);
   if (err) return sdk_fail(m->client, err, NULL, "seek in %s-%d", topic, (int)partition);
   rd_kafka_topic_partition_list_set_offset(m->own, topic, partition, offset);
   sdk_skips_expect(&m->skips, topic, partition, offset);

@@ -39,12 +39,10 @@ function clients.read(given)
   local configs, known = {}, {}                             -- a file for both is read once: it may be a pipe
   for _, side in ipairs(SIDES) do
     local file, origin = file_of(given, side)
-    if file and address.is_cluster(given[side]) then
-      local message
-      if not known[file] then known[file], message = client.read(file, origin) end
-      if not known[file] then return nil, message end
-    end
     if address.is_cluster(given[side]) then
+      local message
+      if file and not known[file] then known[file], message = client.read(file, origin) end
+      if message then return nil, message end
       local config = file and known[file]
       if side == "source" or file == client.file(given) then -- for the registry's credentials
         given.client_config = given.client_config or config

@@ -4,6 +4,7 @@
 --
 -- Values may be passwords, and a line that is none of a setting's may be half of one: no message shows either.
 local sediment = require "sediment"
+local errors = require "sediment.base.errors"
 local input = require "sediment.base.user_file"
 local notices = require "sediment.command.terminal.notices"
 local advice = require "sediment.command.store.client_advice"
@@ -96,6 +97,14 @@ function client.file(given)
   if given.command_config then return given.command_config, "--command-config" end
   local file = os.getenv "SEDIMENT_COMMAND_CONFIG"
   if file and file ~= "" then return file, "SEDIMENT_COMMAND_CONFIG" end
+end
+
+--- The contents of that file, or nil. It may be a pipe, so it is read once. Raises an error object.
+function client.config(given)
+  if given.client_config or not client.file(given) then return given.client_config end
+  local config, message = client.read(client.file(given))
+  given.client_config = errors.must(config, message, "io")
+  return config
 end
 
 -- --------------------------------------------------------------------------------------------------------------------------- opening

@@ -27,12 +27,7 @@ end
 ---@return table?
 function option.options(given)
   if not given.registry then return nil end
-  local file, origin = client.file(given)
-  if file and not given.client_config then -- The file may be a pipe, so it is read once.
-    local config, message = client.read(file, origin)
-    given.client_config = errors.must(config, message, "io")
-  end
-  local config = given.client_config or {}
+  local config = client.config(given) or {}
   local options = check.copy_with(config.registry or {}, "url", given.registry)
   if options.source == "SASL_INHERIT" then
     options.user = config.settings["sasl.username"]
@@ -42,7 +37,7 @@ function option.options(given)
   end
   options.source = nil
   local problem = registry.problem(options)
-  if problem then errors.fail("usage", ("%s: %s"):format(file, problem)) end
+  if problem then errors.fail("usage", ("%s: %s"):format(config.path, problem)) end
   return options
 end
 

@@ -78,16 +78,8 @@ local function explain(path, message, code)
   return nil, message, code
 end
 
-local function open_cluster(path, given, options)
-  local file, origin = client.file(given)
-  if not file then return client.open(path, options) end
-  local message -- The file may be a pipe, so it is read once.
-  if not given.client_config then given.client_config, message = client.read(file, origin) end
-  if not given.client_config then return nil, message end
-  return client.open(path, options, given.client_config)
-end
-
-local function open_folder(path, given, options)
+local function open_path(path, given, options)
+  if address.is_cluster(path) then return client.open(path, options, client.config(given)) end
   if given.command_config and not given.registry then
     return nil, "--command-config is for a cluster, but the store is a directory, " .. path, "usage"
   end
@@ -107,7 +99,7 @@ function stores.open(given, options)
   elseif options.maintains then
     all.background = true -- Closing the store then runs the maintenance that is overdue.
   end
-  store, message, code = (address.is_cluster(path) and open_cluster or open_folder)(path, given, all)
+  store, message, code = open_path(path, given, all)
   if not store and options.on_readonly and (code == "io" or code == "readonly") then
     store = stores.open(given, { readonly = true })
     if store then options.on_readonly() end
