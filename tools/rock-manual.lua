@@ -1,5 +1,5 @@
 -- Writes the manual of a rock, which has no source tree beside it: links to source files become
--- plain names, and the README's tables of pages become the index.
+-- plain names, and the index becomes README.md.
 --     lua tools/rock-manual.lua DIR PAGE...
 
 ---@param path string
@@ -25,11 +25,5 @@ for i = 2, #arg do
     local root = name:find "/" and "%.%./%.%./" or "%.%./"
     text = text:gsub("%[([^%[%]]*)%]%(" .. root .. "([^)#]*)[^)]*%)", "%1 (`%2` in the source)")
   end
-  write(name, text)
+  write(name == "index.md" and "README.md" or name, text)
 end
-
-local index = read("README.md"):match "\n## Documentation\n(.-|\n)\n[^#|]"
-index = index:gsub("|[^\n]*\n", function(row)
-  if row:find "%]%(" and not row:find "%]%(docs/" then return "" end
-end)
-write("README.md", "# Sediment manual\n" .. index:gsub("%(docs/", "("):gsub("\n###", "\n##"))

@@ -196,7 +196,7 @@ on_s3 seaweedfs_luajit seaweedfs '' "sh tools/run-spec.sh luajit"
 on_s3 newest_libcurl minio '' "$newest libcurl sh tools/run-spec.sh lua5.4"
 part s3/newest_libcurl_services cases '' '' "$newest libcurl sh tools/run-spec.sh luajit spec/s3"
 on_s3 asan minio asan 'sh tools/run-spec.sh asan'
-# Debian and conda-forge have no packages of these libraries; docs/testing.md lists them.
+# Debian and conda-forge have no packages of these libraries; spec/README.md lists them.
 [ -z "${RESTY_LIBRARIES:-}" ] || specs luajit '' spec/nginx/dict_libraries.lua
 # Fixed seeds make every run inject the same faults.
 # They are samples of what make torture and make sweeps run in full.

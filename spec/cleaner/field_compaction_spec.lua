@@ -1,4 +1,4 @@
--- What went wrong with compaction in stores in the field, told again: docs/testing.md.
+-- What went wrong with compaction in stores in the field, told again: spec/README.md.
 local support = require "support"
 local disk = require "disk"
 local craft = require "craft"

@@ -1,4 +1,4 @@
--- The life-cycle test; see docs/testing.md. Run it from the root of the checkout.
+-- The life-cycle test; see spec/README.md. Run it from the root of the checkout.
 package.path = "spec/?.lua;spec/support/?.lua;" .. package.path
 local disk = require "disk"
 local history = require "lifecycle.history"

@@ -1,4 +1,4 @@
--- What went wrong with times, sizes and positions of records in stores in the field, told again: docs/testing.md.
+-- What went wrong with times, sizes and positions of records in stores in the field, told again: spec/README.md.
 local support = require "support"
 local disk = require "disk"
 

@@ -1,5 +1,5 @@
 -- Runs unchanged OpenResty libraries on resty.sediment.dict. RESTY_LIBRARIES names the directory
--- that holds their resty/; docs/testing.md lists the versions.
+-- that holds their resty/; spec/README.md lists the versions.
 local server = require "nginx.server"
 local support = require "support"
 

@@ -31,9 +31,10 @@ describe("the manual", function()
     for path in paths:gmatch "[^\n]+" do assert.is_true(disk.exists(path), path) end
   end)
 
-  it("lists every page in the README", function()
+  it("lists every page in its index", function()
+    local index = manual.read "docs/index.md"
     for _, name in ipairs(disk.list("docs", ".md")) do
-      assert.truthy(manual.read("README.md"):find("(docs/" .. name .. ") |", 1, true), name)
+      assert.truthy(name == "index.md" or index:find("(" .. name .. ") |", 1, true), name)
     end
   end)
 

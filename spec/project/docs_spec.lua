@@ -224,7 +224,7 @@ describe("docs/policies.md", function()
   end)
 end)
 
-describe("docs/testing.md", function()
+describe("CONTRIBUTING.md and spec/README.md", function()
   local root = scripts.root .. "/"
 
   local coverage = disk.read(root .. "spec/data/field-failures.txt")
@@ -264,7 +264,7 @@ describe("docs/testing.md", function()
   it("has a spec that passes", function()
     local file = support.foreign() .. "sessions_spec.lua"
     finally(support.cleanup)
-    disk.write(file, require("manual").blocks("docs/testing.md", "lua")[1].code)
+    disk.write(file, require("manual").blocks("CONTRIBUTING.md", "lua")[1].code)
     local printed = scripts.shell(("busted --lua=%s %s 2>&1"):format(disk.lua(), file))
     assert.matches("1 success / 0 failures / 0 errors", printed, 1, true)
   end)

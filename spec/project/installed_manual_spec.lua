@@ -4,8 +4,9 @@ local scripts = require "scripts"
 it("a rock's manual has an index of every page", function()
   local directory = scripts.directory()
   finally(function() scripts.remove(directory) end)
-  scripts.shell(("%s tools/rock-manual.lua %s"):format(disk.lua(), scripts.quote(directory)))
-  local listed = {}
+  local command = "%s tools/rock-manual.lua %s docs/index.md"
+  scripts.shell(command:format(disk.lua(), scripts.quote(directory)))
+  local listed = { "index.md" }
   for page in disk.read(directory .. "/README.md"):gmatch "%]%((.-)%)" do
     listed[#listed + 1] = page
   end
