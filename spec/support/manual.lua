@@ -9,7 +9,7 @@ function manual.read(page) return disk.read(scripts.root .. "/" .. page) end
 --- Returns the paths of all pages, relative to the root.
 function manual.pages()
   local pages = {}
-  local found = scripts.shell "find *.md csrc docs examples lua spec -name '*.md' | sort"
+  local found = scripts.shell "find *.md bench csrc docs examples lua spec -name '*.md' | sort"
   for page in found:gmatch "[^\n]+" do pages[#pages + 1] = page end
   return pages
 end
