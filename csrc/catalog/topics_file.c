@@ -1,4 +1,4 @@
-/* `sediment.topics`: the text of it. docs/format.md 5 has an example.
+/* `sediment.topics`: the text of it. csrc/catalog/FORMAT.md has an example.
 **
 **   sediment-topics 1|2|3
 **   default NAME VALUE             (version 2, which is written only if there are defaults)

@@ -1,5 +1,5 @@
 /* `sediment.topics`: which topics a store has, their ids, partitions and configs. Text, one version line, a checksum at the end
-** (docs/format.md 5). Bytes in, bytes out: the store reads and replaces the file.
+** (csrc/catalog/FORMAT.md). Bytes in, bytes out: the store reads and replaces the file.
 */
 #ifndef SDM_CATALOG_TOPICS_FILE_H
 #define SDM_CATALOG_TOPICS_FILE_H

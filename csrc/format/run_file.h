@@ -1,4 +1,4 @@
-/* The checkpoint file of `sediment run` (docs/format.md): a header that lists the input
+/* The checkpoint file of `sediment run` (lua/sediment/job/FORMAT.md): a header that lists the input
 ** partitions, graphs of Lua tables, and a checksum. */
 #ifndef SDM_FORMAT_RUN_FILE_H
 #define SDM_FORMAT_RUN_FILE_H

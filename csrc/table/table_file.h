@@ -1,4 +1,4 @@
-/* The mapped file of a shared table: its header, and atomic changes to it (docs/format.md).
+/* The mapped file of a shared table: its header, and atomic changes to it (csrc/table/FORMAT.md).
 **
 ** One writer at a time publishes a change as a checksummed state that includes the slot and the
 ** partition to overwrite, and only then overwrites them. The next writer repeats that last part,

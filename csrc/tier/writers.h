@@ -1,4 +1,4 @@
-/* The list of the stores that write to a tier, apart from the first (docs/format.md). Each has
+/* The list of the stores that write to a tier, apart from the first (csrc/tier/FORMAT.md). Each has
 ** entries and a directory of its own, so a delayed request cannot undo another store's work. */
 #ifndef SDM_TIER_WRITERS_H
 #define SDM_TIER_WRITERS_H

@@ -166,7 +166,8 @@ describe("docs/format.md", function()
   end)
 
   it("has examples of our files whose checksums hold", function()
-    local text = disk.read(scripts.root .. "/docs/format.md"):match "```\n(sediment%-topics 1\n.-)```"
+    local text = disk.read(scripts.root .. "/csrc/catalog/FORMAT.md")
+      :match "```\n(sediment%-topics 1\n.-)```"
     local path = support.path()
     scripts.shell("mkdir '" .. path .. "'")
     disk.write(path .. "/sediment.topics", text)

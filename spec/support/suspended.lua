@@ -8,7 +8,7 @@ local function is_stopped(pid)
   return disk.read("/proc/" .. pid .. "/stat"):match "%) (%a)" == "T"
 end
 
--- A free lock is a word of zeros (docs/format.md 10).
+-- A free lock is a word of zeros (csrc/log/FORMAT.md).
 local function is_locked(file, positions)
   local page = disk.read(file)
   for _, at in ipairs(positions) do

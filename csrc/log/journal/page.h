@@ -1,4 +1,4 @@
-/* What the processes of a store share about its journal (docs/format.md). journal/journal.h has
+/* What the processes of a store share about its journal (csrc/log/FORMAT.md). journal/journal.h has
 ** the protocol; a partition needs only `decided`. */
 #ifndef SDM_LOG_JOURNAL_PAGE_H
 #define SDM_LOG_JOURNAL_PAGE_H

@@ -1,4 +1,4 @@
--- The status that store:job publishes for other processes. docs/format.md specifies its records.
+-- The status that store:job publishes for other processes. job/FORMAT.md specifies its records.
 local Scheduler = require "sediment.scheduler"
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"

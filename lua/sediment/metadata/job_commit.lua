@@ -1,5 +1,5 @@
 -- The metadata with which an exactly-once job commits its offsets, and the record that a job with
--- tables keeps in __sediment_jobs. Both are lists of words, which docs/format.md specifies.
+-- tables keeps in __sediment_jobs. Both are lists of words, which job/FORMAT.md specifies.
 local check = require "sediment.base.check"
 
 local job_commit = {}

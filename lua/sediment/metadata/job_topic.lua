@@ -1,4 +1,4 @@
--- The internal topic with what is known about jobs besides their offsets. docs/format.md has its
+-- The internal topic with what is known about jobs besides their offsets. job/FORMAT.md has its
 -- records.
 local job_topic = {
   NAME = "__sediment_jobs",

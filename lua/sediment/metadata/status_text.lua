@@ -1,4 +1,4 @@
--- The one-line text in which mirrors and jobs publish their status. docs/format.md specifies it.
+-- The one-line text in which mirrors and jobs publish their status. job/FORMAT.md specifies it.
 local unicode = require "sediment.base.unicode"
 
 local status_text = {}

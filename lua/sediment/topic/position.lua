@@ -1,6 +1,6 @@
 -- A saved position in a partition, and the check whether the log is still the one that was read.
 -- Tables, jobs, queues, mirrors and copies differ only in how they react to the result.
--- docs/format.md specifies the text encoding.
+-- topic/FORMAT.md specifies the text encoding.
 local compiled = require "sediment.topic.compiled"
 local core = require "sediment.core"
 

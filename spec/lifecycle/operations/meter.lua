@@ -19,7 +19,7 @@ local START = 1500000000000 -- No clock of a history is that early.
 -- then renewed.
 local MOVES = { n = 250, j = 2500, b = -1250, f = 3000, r = 250 }
 
---- The key of an open window, as docs/format.md specifies it.
+--- The key of an open window, as lua/sediment/job/FORMAT.md specifies it.
 local function window_key(finish, key) return ("w%013.0f%s"):format(finish, key) end
 
 local function add(sum, record) return (sum or 0) + tonumber(record.value) end

@@ -1,4 +1,4 @@
--- What topic:erase knows about the topic of a store:window. docs/format.md specifies its keys.
+-- What topic:erase knows about the topic of a store:window. job/FORMAT.md specifies its keys.
 local errors = require "sediment.base.errors"
 local keys = require "sediment.admin.topics.keys"
 

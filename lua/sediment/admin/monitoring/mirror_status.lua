@@ -1,5 +1,5 @@
 -- The status of a mirror, which it keeps as the metadata of a group's commits in a local store.
--- docs/format.md specifies the text.
+-- mirror/FORMAT.md specifies the text.
 local core = require "sediment.core"
 local status_text = require "sediment.metadata.status_text"
 

@@ -1,4 +1,4 @@
--- The keys of the table NAME.memo, and the facts that it has of each row. docs/format.md specifies
+-- The keys of the table NAME.memo, and the facts that it has of each row. job/FORMAT.md specifies
 -- them.
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"

@@ -1,4 +1,4 @@
--- The table of a store:window. docs/format.md specifies its keys:
+-- The table of a store:window. job/FORMAT.md specifies its keys:
 --
 --   t             the settings, and the watermark: every window that ends by then is complete;
 --                 a header of its record says which were emitted (emitted.lua)

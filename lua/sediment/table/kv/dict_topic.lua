@@ -1,4 +1,4 @@
--- The marker file of a topic that holds a shared dict (docs/format.md). Other readers see the
+-- The marker file of a topic that holds a shared dict (csrc/store/FORMAT.md). Other readers see the
 -- dict's encoded values, so they warn of such a topic, and `sediment put` rejects it.
 local core = require "sediment.core"
 

@@ -1,5 +1,5 @@
 -- The part of a snapshot that only a table of several partitions needs: its home partitioning,
--- and its lists of versions. It precedes the schema (docs/format.md).
+-- and its lists of versions. It precedes the schema (csrc/table/FORMAT.md).
 local saved_versions = {}
 
 local HEAD = "versions "
