@@ -24,6 +24,8 @@ local MANIFEST_ENTRY = 512 -- twice its size, since the manifest is replaced by 
 ---@field total number
 
 --- The most that a topic occupies after each retention check; nil if it has no size cap.
+--- Each replica of a partition has a log of retention.bytes + segment.bytes, with or without
+--- preallocate, and its indexes and state. Compaction needs the log and the indexes again.
 ---@param config table<string, any>
 ---@param copies integer partitions times replicas
 ---@return sediment.bound?
