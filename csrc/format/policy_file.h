@@ -1,4 +1,4 @@
-/* `sediment.policy-NAME` in the root of a store: a policy script, which a topic's config policy.script names (csrc/catalog/FORMAT.md). Its text is the script's, behind a
+/* `sediment.policy-NAME` in the root of a store: a policy script, which a topic's config policy.script names (catalog/FORMAT.md). Its text is the script's, behind a
 ** first line that is a comment to Lua and has the text's checksum: a damaged script must not decide what is deleted. No I/O.
 */
 #ifndef SDM_FORMAT_POLICY_FILE_H

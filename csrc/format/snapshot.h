@@ -1,4 +1,4 @@
-/* The snapshot of a state table, `sediment.table-*`: where the table stood in each partition, and its keys and values (csrc/table/FORMAT.md). No I/O.
+/* The snapshot of a state table, `sediment.table-*`: where the table stood in each partition, and its keys and values (table/FORMAT.md). No I/O.
 **
 ** A value is what a Lua program made of a record: false, true, a whole number, a double, a string, or a table of these. Decoding never reads beyond the end that
 ** it is given, and what it has accepted can be gone through without another check.

@@ -1,4 +1,4 @@
-/* `sediment.state` of a partition: what must be durable beyond the log's own bytes (csrc/log/FORMAT.md). Two copies of 512 bytes, written in
+/* `sediment.state` of a partition: what must be durable beyond the log's own bytes (log/FORMAT.md). Two copies of 512 bytes, written in
 ** turn, so that a torn write leaves the other; the valid one with the higher sequence counts. No I/O.
 */
 #ifndef SDM_FORMAT_STATE_FILE_H

@@ -1,4 +1,4 @@
-/* The file `sediment.journal`: a header, and records of commits and marks (csrc/journal/FORMAT.md). */
+/* The file `sediment.journal`: a header, and records of commits and marks (journal/FORMAT.md). */
 #ifndef SDM_JOURNAL_RECORD_H
 #define SDM_JOURNAL_RECORD_H
 

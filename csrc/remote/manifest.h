@@ -1,4 +1,4 @@
-/* The list of a partition's uploaded segments (csrc/tier/FORMAT.md). The partition's directory and the
+/* The list of a partition's uploaded segments (tier/FORMAT.md). The partition's directory and the
 ** tier each have a copy. */
 #ifndef SDM_REMOTE_MANIFEST_H
 #define SDM_REMOTE_MANIFEST_H

@@ -1,4 +1,4 @@
-/* What a crash leaves in a partition's folder, by file names alone. In this order (Kafka's, docs/format.md 7):
+/* What a crash leaves in a partition's folder, by file names alone. In this order (Kafka's, log/FORMAT.md):
 **   *.deleted   were waiting for their deletion: go.
 **   *.cleaned   an unfinished cleaning: go, and with them every .swap from the lowest of them on: that swap had not begun for good.
 **   *.swap      a swap past its point of no return: the old segments it replaces go, and it gets its name.

@@ -1,4 +1,4 @@
-/* Three batches whose bytes were made by an independent encoder and read by Kafka itself (docs/format.md 1).
+/* Three batches whose bytes were made by an independent encoder and read by Kafka itself (csrc/format/FORMAT.md).
 **   A  (k="k", v="v1", T), (k="", v="", T+1), (k="k", v=none, T-5, headers h=none, ""="x")
 **   B  A after cleaning: record 0 gone, the delete horizon as base timestamp
 **   C  the same range with no record left

@@ -101,7 +101,7 @@ end)
 
 describe("docs/format.md", function()
   local golden = {}
-  local pages = disk.read(scripts.root .. "/docs/format.md")
+  local pages = disk.read(scripts.root .. "/csrc/format/FORMAT.md")
     .. disk.read(scripts.root .. "/csrc/table/FORMAT.md")
   for name, body in pages:gmatch "```golden (%u)\n(.-)```" do
     local bytes = {}

@@ -1,6 +1,6 @@
 /* Opens a partition's log.
 **
-** These rules of recovery add to docs/format.md 7, log/FORMAT.md and the header of recover.c:
+** These rules of recovery add to log/FORMAT.md and the header of recover.c:
 ** - The indexes and the batches after the last index entry are always checked. Closed segments are
 **   truncated only after a power failure, which also rebuilds the digests above the recovery point
 **   unless both their inode and size match.

@@ -1,5 +1,5 @@
 /* Putting a partition right at its first opening in an incarnation: what a crash left behind, indexes, the tail, the stage.
-** The rules are told at the head of recover.c, in docs/format.md 7 and in log/FORMAT.md.
+** The rules are told at the head of recover.c and in log/FORMAT.md.
 */
 #ifndef SDM_LOG_OPEN_RECOVER_H
 #define SDM_LOG_OPEN_RECOVER_H
