@@ -18,7 +18,7 @@
 **      transaction all data.
 **   7. The first pass that meets none gives it a delete horizon as in 2; it goes in a pass at or after that. Nobody has to be told: what it ended was
 **      gone before. A purge (3 with nothing else to do) leaves markers alone.
-** Source of 1-3, 6 and 7: Kafka's cleaner (docs/format.md 8). 4, 5 and 8 are ours.
+** Source of 1-3, 6 and 7: Kafka's cleaner (cleaner/FORMAT.md). 4, 5 and 8 are ours.
 */
 #ifndef SDM_CLEANER_TOMBSTONE_H
 #define SDM_CLEANER_TOMBSTONE_H
