@@ -1,4 +1,4 @@
-"""What the two sides answered, compared; the differences that are meant, each with a name (docs/kafka-differences.md lists them)."""
+"""What the two sides answered, compared; the differences that are meant, each with a name (docs/kafka-differences.md and README.md list them)."""
 import collections, itertools, re
 
 from scripts import state
