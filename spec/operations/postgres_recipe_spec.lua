@@ -107,6 +107,26 @@ describe("the recipe that copies a PostgreSQL table", function()
     for key, row in check(4, 4):pairs() do assert.equal(key, row.id) end
   end)
 
+  it("waits for a refill, also with serializable isolation", function()
+    sql "CREATE TABLE users AS SELECT 0 AS id"
+    check(1, 1)
+    sql "ALTER ROLE postgres SET default_transaction_isolation = serializable"
+    finally(function() sql "ALTER ROLE postgres RESET ALL" end)
+    -- This transaction commits once the recipe waits for its lock.
+    local refill = [[SET statement_timeout = '2min'; TRUNCATE users; INSERT INTO users VALUES (0);
+      DO $$ BEGIN
+        RAISE NOTICE 'locked';
+        WHILE NOT EXISTS (SELECT FROM pg_locks WHERE NOT granted) LOOP
+          PERFORM pg_sleep(0.01);
+        END LOOP;
+      END $$]]
+    local command = PATH .. "psql -Xq -h %s -p 5432 -U postgres -c %s postgres 2>&1"
+    local writer = assert(io.popen(command:format(server, quote(refill))))
+    repeat until assert(writer:read()):find "locked"
+    check(1, 1)
+    writer:close()
+  end)
+
   it("changes nothing if the query fails", function()
     local function fails(expected, ...)
       local output, status = copy(...)

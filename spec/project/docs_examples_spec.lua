@@ -180,6 +180,19 @@ describe("the manual's examples", function()
     assert.equal("", nginx:errors())
   end)
 
+  it("openresty.md: the queue beside a job that does not compile", function()
+    disk.write(directory .. "/totals.lua", "return {")
+    local store = start "Jobs and queues"
+    support.now = os.time() * 1000
+    assert(store:topic("orders"):append("ana", "apples"))
+    local deadline = os.time() + 60
+    while not nginx:log():find "confirming to ana" do
+      assert(os.time() < deadline, "timed out")
+      scripts.shell "sleep 0.05"
+    end
+    assert.matches("job not started: [^\n]*totals.lua", nginx:errors())
+  end)
+
   it("shared-dict.md", function()
     for count = 1, 2 do
       start("A persistent shared dict", "docs/shared-dict.md")

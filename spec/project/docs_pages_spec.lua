@@ -18,7 +18,8 @@ describe("the manual", function()
       for file, anchor in manual.prose(page):gmatch "%]%(([^:#)]*)#?([^:)]*)%)" do
         local target = file == "" and page or (page:match ".*/" or "") .. file
         local exists = disk.exists(target)
-        if not exists or anchor ~= "" and not anchors(target)[anchor] then
+        local is_empty = file == "" and anchor == ""
+        if is_empty or not exists or anchor ~= "" and not anchors(target)[anchor] then
           broken[#broken + 1] = page .. ": " .. file .. "#" .. anchor
         end
       end
@@ -52,7 +53,8 @@ describe("the manual", function()
   end)
 
   it("wraps prose at 100 columns", function()
-    local pages = scripts.shell "ls *.md csrc/*/*.md docs/*.md docs/api/*.md lua/*/*/*.md"
+    local pages =
+      scripts.shell "ls *.md bench/*.md csrc/*/*.md docs/*.md docs/api/*.md lua/*/*/*.md"
     for page in pages:gmatch "[^\n]+" do
       for line in manual.prose(page):gmatch "[^\n]+" do
         local columns = #line:gsub("[\128-\191]", "")
