@@ -1,5 +1,5 @@
 /* Builds both indexes and the digest of a segment while its batches go by, in memory: for making damaged ones anew and for the output of cleaning. The rules are
-** those of appending (docs/format.md 2).
+** those of appending (log/FORMAT.md).
 */
 #ifndef SDM_SEGMENT_INDEX_BUILDER_H
 #define SDM_SEGMENT_INDEX_BUILDER_H
