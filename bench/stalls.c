@@ -1,5 +1,5 @@
 /* The latency of single appends with background work on, and the cost of a roll by segment size.
-** The Makefile wraps fsync and fdatasync, to count those of the appending thread. */
+** bench.mk wraps fsync and fdatasync, to count those of the appending thread. */
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>

@@ -2,7 +2,7 @@
 ** a message; what was acknowledged is there afterwards; no descriptor stays open. What has to be done again (EINTR, fewer bytes than were asked for) is, and
 ** nobody sees it.
 **
-** The histories are those of world.h, in a folder of their own below $TMPDIR. The linker leads the calls here (--wrap, see the Makefile).
+** The histories are those of world.h, in a folder of their own below $TMPDIR. The linker leads the calls here (--wrap, see programs.mk).
 */
 #include <dirent.h>
 #include <errno.h>

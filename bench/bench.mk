@@ -1,0 +1,195 @@
+# Builds and runs the benchmarks; bench/README.md describes them.
+
+.PHONY: bench
+
+build/bench/figures: bench/kafka_cleaner.c
+build/bench/stalls: private LDLIBS += -Wl,--wrap=fsync -Wl,--wrap=fdatasync
+
+build/bench/peers: $(wildcard bench/peers/*) bench/workload.c build/libsediment.a Makefile bench/bench.mk
+	@mkdir -p $(@D)
+	$(COMPILE) -o $@ $(filter %.c %.a,$^) $(LDLIBS) -llmdb -lleveldb -lrocksdb -lsqlite3
+
+build/bench/figures build/bench/processes build/bench/stalls build/bench/remote_scan: build/bench/%: bench/%.c bench/workload.c bench/floors.c $(wildcard bench/*.h) build/libsediment.a Makefile bench/bench.mk
+	@mkdir -p $(@D)
+	$(COMPILE) -o $@ $(filter %.c,$^) build/libsediment.a $(LDLIBS)
+
+define bench_module
+build/bench/$(1)/floor.so: bench/lua_floor.c bench/workload.c bench/floors.c $$(wildcard bench/*.h) build/libsediment.a Makefile bench/bench.mk
+	@mkdir -p $$(@D)
+	$$(COMPILE) $$(CFLAGS_$(1)) -shared -o $$@ $$(filter %.c,$$^) build/libsediment.a $$(LDLIBS)
+
+build/bench/$(1)/sqlite_module.so: bench/applications/sqlite_module.c Makefile bench/bench.mk
+	@mkdir -p $$(@D)
+	$$(COMPILE) $$(CFLAGS_$(1)) -shared -o $$@ $$< -lsqlite3
+endef
+$(eval $(call bench_module,5.4))
+$(eval $(call bench_module,luajit))
+
+build/bench/5.4/lmdb_module.so: bench/tables/lmdb_module.c Makefile bench/bench.mk
+	@mkdir -p $(@D)
+	$(COMPILE) $(CFLAGS_5.4) -shared -o $@ $< -llmdb
+
+BENCHES := build/bench/figures build/bench/processes build/bench/5.4/floor.so build/bench/luajit/floor.so
+
+bench:  ## run the local benchmarks, against the machine's limits and other stores (ARGS=W2)
+	@sh tools/install-deps.sh bench
+	@$(MAKE) $(PARALLEL) built $(BENCHES)
+	@mkdir -p build/bench/data
+	@for workload in $(if $(ARGS),'$(ARGS)',W1 W2 W3); do $(MAKE) bench-core ARGS="$$workload" || exit 1; done
+	@$(MAKE) bench-peers
+	@$(MAKE) bench-stalls
+	@build/bench/processes
+	@eval "$$(sh tools/env.sh '$(LUAJIT)')"; '$(LUAJIT)' bench/writers.lua build/bench/data
+	@for v in 5.4 luajit; do lua=$$([ $$v = 5.4 ] && echo '$(LUA54)' || echo '$(LUAJIT)'); \
+	  (eval "$$(sh tools/env.sh $$lua)"; LUA_CPATH="build/bench/$$v/?.so;$$LUA_CPATH" $$lua bench/figures.lua $(ARGS)) || exit 1; done
+	@$(MAKE) bench-ratios
+	@$(MAKE) bench-kv
+	@$(MAKE) bench-applications
+	@$(MAKE) bench-tables
+	@$(MAKE) bench-transactions
+	@$(MAKE) bench-jobs
+	@$(MAKE) bench-queue
+	@LUA54='$(LUA54)' LUAJIT='$(LUAJIT)' bench/produce.sh
+	@$(MAKE) bench-reads
+	@$(MAKE) bench-wakeups
+	@$(MAKE) bench-nginx
+
+.PHONY: bench-core bench-peers bench-stalls
+BUILD_BENCH = sh tools/install-deps.sh $(1) && $(MAKE) $(PARALLEL) build/bench/$(2) && mkdir -p build/bench/data
+
+bench-core:  ## compare the C core with minimal programs and Kafka's cleaner (ARGS=W2)
+	@+$(call BUILD_BENCH,bench,figures)
+	@if spec/kafka/referee classpath > /dev/null; then export REFEREE=spec/kafka/referee; \
+	  else echo "notice: Kafka's cleaner is left out"; fi; build/bench/figures $(ARGS)
+
+bench-peers:  ## compare appends and reads with LMDB, LevelDB, RocksDB and SQLite
+	@+$(call BUILD_BENCH,bench,peers)
+	@build/bench/peers
+
+bench-stalls:  ## measure append latency during rolls, retention and compaction
+	@+$(call BUILD_BENCH,build,stalls)
+	@build/bench/stalls
+
+.PHONY: bench-reads bench-scale
+bench-reads:  ## compare consumers, run, cat and copy with topic:records (COUNT=1000000)
+	@sh tools/check-numbers.sh COUNT '$(COUNT)'
+	@sh tools/install-deps.sh build
+	@$(MAKE) $(PARALLEL) built
+	@for lua in '$(LUA54)' '$(LUAJIT)'; do (eval "$$(sh tools/env.sh $$lua)"; $$lua bench/read_paths.lua $(COUNT)) || exit 1; done
+
+bench-scale:  ## measure how each operation grows at ten times the size (ARGS="topics keys=100000")
+	@sh tools/install-deps.sh build
+	@$(MAKE) $(PARALLEL) built
+	@eval "$$(sh tools/env.sh '$(LUA)')"; '$(LUA)' bench/scale.lua $(ARGS)
+
+.PHONY: bench-compare
+bench-compare:  ## compare append times with another commit (BASE=60d653d ROUNDS=15)
+	@sh tools/check-numbers.sh ROUNDS '$(ROUNDS)'
+	@sh tools/install-deps.sh build
+	@$(MAKE) $(PARALLEL) built
+	@CC='$(CC)' CFLAGS='$(CFLAGS)' LIBS='$(LDFLAGS) $(LDLIBS)' LUA54='$(LUA54)' LUAJIT='$(LUAJIT)' \
+	  sh bench/compare.sh '$(or $(BASE),60d653d)' $(or $(ROUNDS),15)
+
+.PHONY: bench-ratios
+bench-ratios:  ## check the cost of features and sizes, and compare with earlier releases (ONLY=)
+	@sh tools/install-deps.sh build
+	@$(MAKE) $(PARALLEL) built
+	@mkdir -p build/bench/data
+	@for commit in 829903c 2397bd57 edae098c; do \
+	  tree=$$(sh tools/build-commit.sh $$commit '$(CFLAGS)') || exit 1; set -- "$$@" "$$tree"; done; \
+	for lua in '$(LUAJIT)' '$(LUA54)'; do \
+	  "$$lua" bench/ratios/init.lua "$$@" '$(ONLY)' || exit 1; done
+
+.PHONY: bench-tables
+bench-tables:  ## compare state tables with LMDB and ngx.shared.DICT (KEYS=1000000)
+	@sh tools/check-numbers.sh KEYS '$(KEYS)'
+	@sh tools/install-deps.sh bench
+	@$(MAKE) $(PARALLEL) built
+	@eval "$$(sh tools/env.sh '$(LUAJIT)')"; LUA_PATH="$${LUA_PATH%;;};bench/?.lua;spec/?.lua;spec/support/?.lua;;" '$(LUAJIT)' bench/tables/init.lua $(KEYS)
+
+.PHONY: bench-kv
+bench-kv:  ## compare store:kv with LMDB on both Luas (KEYS=10000)
+	@sh tools/check-numbers.sh KEYS '$(KEYS)'
+	@+$(call BUILD_BENCH,bench,5.4/lmdb_module.so built)
+	@for lua in '$(LUA54)' '$(LUAJIT)'; do for keys in $(or $(KEYS),10000 1000000); do \
+	  rm -rf build/bench/data/kv; (eval "$$(sh tools/env.sh "$$lua")"; \
+	  LUA_PATH="bench/?.lua;$$LUA_PATH" LUA_CPATH="build/bench/5.4/?.so;$$LUA_CPATH" \
+	  "$$lua" bench/tables/kv.lua build/bench/data/kv $$keys) || exit 1; done; done; rm -rf build/bench/data/kv
+
+.PHONY: bench-applications application-peers
+application-peers: build/bench/5.4/lmdb_module.so build/bench/5.4/sqlite_module.so build/bench/luajit/sqlite_module.so
+	@:
+
+bench-applications:  ## compare whole programs with SQLite and LMDB (ONLY=totals ROUNDS=3)
+	@sh tools/check-numbers.sh ROUNDS '$(ROUNDS)'
+	@+sh tools/install-deps.sh bench && $(MAKE) $(PARALLEL) built application-peers
+	@for lua in '$(LUA54)' '$(LUAJIT)'; do (eval "$$(sh tools/env.sh "$$lua")"; \
+	  LUA_PATH="bench/?.lua;$$LUA_PATH" LUA_CPATH="build/bench/$$(sh tools/lua-kind.sh "$$lua")/?.so;$$LUA_CPATH" \
+	  "$$lua" bench/applications/init.lua build/bench/data/applications $(or $(ROUNDS),3) '$(ONLY)') || exit 1; done
+
+.PHONY: bench-transactions
+bench-transactions:  ## compare transactions with SQLite and LMDB
+	@sh tools/install-deps.sh bench
+	@$(MAKE) $(PARALLEL) built
+	@mkdir -p build/bench/data
+	@eval "$$(sh tools/env.sh '$(LUAJIT)')"; LUA_PATH="$${LUA_PATH%;;};bench/?.lua;;" '$(LUAJIT)' bench/tables/transactions.lua
+	@eval "$$(sh tools/env.sh '$(LUAJIT)')"; '$(LUAJIT)' bench/jobs.lua
+
+.PHONY: bench-jobs
+bench-jobs:  ## compare jobs that keep their state in tables or windows with release 0.3.0
+	@sh tools/install-deps.sh build
+	@$(MAKE) $(PARALLEL) built
+	@mkdir -p build/bench/data
+	@release=$$(sh tools/build-commit.sh 2397bd57 '$(CFLAGS)') && eval "$$(sh tools/env.sh '$(LUAJIT)')" && \
+	  '$(LUAJIT)' bench/job_state.lua "$$release"
+
+.PHONY: bench-queue
+bench-queue:  ## compare the work queue with SQLite, and with Redis and beanstalkd if installed
+	@sh tools/install-deps.sh bench
+	@$(MAKE) $(PARALLEL) built
+	@mkdir -p build/bench/data
+	@eval "$$(sh tools/env.sh '$(LUAJIT)')"; LUA_PATH="$${LUA_PATH%;;};bench/?.lua;;" OTHER_LUA='$(LUA54)' '$(LUAJIT)' bench/queue/init.lua
+
+.PHONY: bench-wakeups
+bench-wakeups:  ## compare idle wake-ups, tailing delay and appends with release 0.2.0
+	@sh tools/install-deps.sh bench
+	@$(MAKE) $(PARALLEL) built
+	@release=$$(sh tools/build-commit.sh 829903c '$(CFLAGS)') && eval "$$(sh tools/env.sh '$(LUAJIT)')" && \
+	  LUA_PATH="spec/?.lua;spec/support/?.lua;$$LUA_PATH" '$(LUAJIT)' bench/wakeups/init.lua "$$release"
+	@$(MAKE) bench-compare BASE=829903c ROUNDS=7
+
+.PHONY: bench-changelogs
+bench-changelogs:  ## compare the decoders and Debezium's events with lua-cjson
+	@sh tools/install-deps.sh build
+	@$(MAKE) $(PARALLEL) built
+	@for script in bench/decoders.lua $(wildcard bench/changelogs.lua); do \
+	  for lua in '$(LUA54)' '$(LUAJIT)'; do (eval "$$(sh tools/env.sh "$$lua")"; \
+	    LUA_PATH="spec/?.lua;spec/support/?.lua;$$LUA_PATH" "$$lua" $$script) || exit 1; done; done
+
+.PHONY: bench-tiering
+bench-tiering:  ## move data through a failing S3 server, and compare scans with curl (MB=5120)
+	@sh tools/check-numbers.sh MB '$(MB)'
+	@sh tools/install-deps.sh
+	@$(MAKE) $(PARALLEL) built build/bench/remote_scan
+	@eval "$$(sh tools/env.sh '$(LUA)')"; sh tools/s3-server.sh run '$(LUA)' bench/tiering.lua $(MB)
+
+.PHONY: bench-nginx
+bench-nginx:  ## compare ways to log requests in nginx (SECONDS=1 per round)
+	@$(CHECK_NUMBERS)
+	@sh tools/install-deps.sh bench
+	@$(MAKE) $(PARALLEL) built
+	@mkdir -p build/bench/data
+	@eval "$$(sh tools/env.sh '$(LUA)')"; LUA_PATH="bench/?.lua;spec/?.lua;spec/support/?.lua;$$LUA_PATH" '$(LUA)' bench/nginx.lua $(SECONDS)
+
+.PHONY: bench-openresty
+bench-openresty:  ## compare background work on NGINX=path with the system's nginx
+	@sh tools/install-deps.sh
+	@$(MAKE) $(PARALLEL) built
+	@eval "$$(sh tools/env.sh '$(LUA)')"; LUA_PATH="spec/?.lua;spec/support/?.lua;$$LUA_PATH" '$(LUA)' bench/nginx_builds.lua
+
+.PHONY: bench-kafka
+bench-kafka:  ## compare appends to and reads from a broker with kcat (COUNT=1000000 ROUNDS=3)
+	@sh tools/check-numbers.sh COUNT '$(COUNT)' ROUNDS '$(ROUNDS)'
+	@sh tools/install-deps.sh kafka
+	@$(MAKE) $(PARALLEL) built
+	@bench/kafka $(or $(COUNT),1000000) $(or $(ROUNDS),3)

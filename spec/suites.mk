@@ -1,0 +1,158 @@
+# Runs the test suites; spec/README.md describes them.
+
+.PHONY: test tidy sabotage rockspec-check kafka aarch64 torture flips sweeps kills
+
+# ---- checks ----
+
+.PHONY: test-full test-repeats test-list
+RUN_TESTS = sh tools/check-numbers.sh JOBS '$(JOBS)' && \
+  LUA54='$(LUA54)' LUAJIT='$(LUAJIT)' SUITE=$(1) exec sh tools/run-tests.sh '$(ONLY)'
+
+test:  ## run the linters, C tests and specs, with assertions (ONLY=pattern JOBS=n)
+	@$(call RUN_TESTS,quick)
+
+test-full:  ## run the slow tests: sanitizers, musl, simulations, rocks, a Kafka broker
+	@$(call RUN_TESTS,full)
+
+test-repeats:  ## repeat some of those tests on more builds; .ci/run leaves these out
+	@$(call RUN_TESTS,repeats)
+
+test-list:  ## list the test parts that ONLY= can select
+	@sh tools/test-parts.sh | awk -F '|' '{ printf "%-12s %s\n", ($$1 == "quick" ? "test" : "test-" $$1), $$2 }'
+
+tidy:  ## run only the linters and layout checks
+	@LUA54='$(LUA54)' LUAJIT='$(LUAJIT)' sh tools/run-tests.sh tidy/
+
+.PHONY: format
+format:  ## format the C files that clang-format checks
+	@sh tools/lint.sh format
+
+sabotage:  ## check that the tests catch each mutation (ONLY=pattern JOBS=n)
+	@sh tools/check-numbers.sh JOBS '$(JOBS)'
+	@sh tools/install-deps.sh sabotage
+	@LUA54='$(LUA54)' LUAJIT='$(LUAJIT)' sh tools/run-sabotage.sh '$(ONLY)'
+
+.PHONY: cycles-check
+cycles-check: $(sort $(CORE_OBJ) $(if $(HAS_S3),$(S3_OBJ)) $(if $(HAS_KAFKA),$(KAFKA_OBJ)) $(patsubst csrc/%.c,$(B)/5.4/obj/%.o,$(LUA_SRC) $(if $(HAS_KAFKA),$(KAFKA_LUA))))
+	@sh tools/check-cycles.sh $^
+
+rockspec-check:
+	@for file in *.rockspec; do env -u LUA_PATH -u LUA_CPATH luarocks lint $$file || exit 1; done
+
+# ---- other systems ----
+
+# Kafka's own code and a broker as the judges (spec/kafka/README.md); needs a JDK 17, Maven, Python, kcat and librdkafka.
+N    ?= 300
+SEED ?= 1
+kafka:  ## test against Kafka's own code and real brokers (N=300 SEED=1 LUA=lua5.4)
+	@sh tools/check-numbers.sh N '$(N)' SEED '$(SEED)'
+	@sh tools/install-deps.sh kafka
+	@$(MAKE) $(PARALLEL) built
+	@LUA54='$(LUA54)' LUAJIT='$(LUAJIT)' LUA='$(if $(findstring command,$(origin LUA)),$(LUA))' sh tools/run-kafka.sh '$(N)' '$(SEED)'
+
+# The test oracles of sediment.serde.
+ORACLES := build/serde-venv
+$(ORACLES)/installed:
+	@python3 -m venv $(ORACLES) && $(ORACLES)/bin/pip -q install fastavro==1.14.0 protobuf==7.37.1
+	@touch $@
+
+.PHONY: decoders
+decoders: $(ORACLES)/installed  ## compare the decoders with fastavro and Google's protobuf (N=300 SEED=1)
+	@sh tools/check-numbers.sh N '$(N)' SEED '$(SEED)'
+	@$(MAKE) $(PARALLEL) built
+	@for lua in '$(LUA54)' '$(LUAJIT)'; do (eval "$$(sh tools/env.sh "$$lua")"; \
+	  $(ORACLES)/bin/python -B spec/serde/oracle/compare.py '$(SEED)' '$(N)' "$$lua") || exit 1; done
+
+.PHONY: changelogs
+changelogs:  ## test row mirrors on real PostgreSQL, MariaDB and Debezium (SECONDS=30 SEED=1)
+	@$(CHECK_NUMBERS)
+	@sh tools/install-deps.sh changelogs
+	@$(MAKE) $(PARALLEL) built
+	@LUA='$(LUA)' spec/changelogs/run all '$(SEED)' '$(or $(SECONDS),30)'
+
+aarch64:  ## cross-build for 64-bit ARM, test under qemu-user and exchange a store (ONLY=pattern)
+	@sh tools/install-deps.sh aarch64
+	@$(MAKE) $(PARALLEL) built
+	@sh tools/aarch64/run.sh '$(ONLY)'
+
+# ---- injected faults ----
+
+torture:  ## simulate a crash at every system call (SECONDS=1200 SEED=1)
+	@$(CHECK_NUMBERS)
+	@sh tools/install-deps.sh build
+	@$(MAKE) $(PARALLEL) $(O)/torture $(O)/checkpoints $(O)/tables $(O)/tiering $(O)/owners $(O)/expiry $(O)/transactions $(O)/5.4/queue $(O)/5.4/views
+	@$(O)/transactions --seed $(SEED) --histories 80
+	@$(O)/5.4/queue --seed $(SEED) --histories 30
+	@$(O)/5.4/views --seed $(SEED) --histories 20
+	@$(O)/expiry --seed $(SEED) --histories 100
+	@$(O)/tiering --seed $(SEED) --histories 40
+	@$(O)/owners --seed $(SEED) --histories 400
+	@$(O)/tables --seed $(SEED) --histories 100
+	@$(O)/checkpoints --seed $(SEED) --histories 10
+	@exec $(O)/torture --seconds $(or $(SECONDS),1200) --first $(SEED) --jobs $$(nproc 2> /dev/null || echo 2)
+
+flips:  ## flip every bit and truncate every file of small stores (SEEDS="1 2 3")
+	@sh tools/check-numbers.sh $(foreach seed,$(SEEDS),SEEDS '$(seed)')
+	@sh tools/install-deps.sh build
+	@$(MAKE) $(PARALLEL) $(O)/flips $(O)/checkpoints $(O)/tables
+	@$(O)/tables --flips
+	@$(O)/checkpoints --flips
+	@for seed in $(or $(SEEDS),1 2 3); do for closed in '' --unclean; do for opened in '' --readonly; do \
+	  for copied in '' --copied; do $(O)/flips --seed $$seed $$closed $$opened $$copied || exit 1; \
+	  done; done; done; done
+
+SWEEPS := build/errors build/syscalls build/5.4/memory build/luajit/memory
+sweeps: flips  ## run flips, then fail every system call and allocation once
+	@$(MAKE) $(PARALLEL) $(SWEEPS)
+	@build/errors --seeds 7
+	@build/syscalls --seeds 6
+	@build/5.4/memory
+	@build/luajit/memory
+
+kills:  ## kill and stop processes that share a store (SECONDS=60 or KILLS=n, SEED=1)
+	@$(CHECK_NUMBERS) KILLS '$(KILLS)'
+	@sh tools/install-deps.sh kills
+	@$(MAKE) $(PARALLEL) $(O)/kills $(O)/table_steps built
+	@$(O)/table_steps || [ $$? = 77 ]
+	@eval "$$(sh tools/env.sh '$(LUA)')"; '$(LUA)' spec/kills/tables.lua 300 $(SEED)
+	@eval "$$(sh tools/env.sh '$(LUA)')"; '$(LUA)' spec/kills/counters.lua 300 $(SEED)
+	@eval "$$(sh tools/env.sh '$(LUA)')"; '$(LUA)' spec/kills/mirrors.lua 500 $(SEED)
+	@eval "$$(sh tools/env.sh '$(LUA)')"; '$(LUA)' spec/kills/bank.lua 1000 $(SEED)
+	@eval "$$(sh tools/env.sh '$(LUA)')"; '$(LUA)' spec/kills/queue.lua 500 $(SEED)
+	@eval "$$(sh tools/env.sh '$(LUA)')"; '$(LUA)' spec/kills/reminders.lua 300 $(SEED)
+	@eval "$$(sh tools/env.sh '$(LUA)')"; '$(LUA)' spec/kills/views.lua 300 $(SEED)
+	@eval "$$(sh tools/env.sh '$(LUA)')"; '$(LUA)' spec/kills/checkpoints.lua 100 $(SEED)
+	@! command -v musl-gcc > /dev/null || $(MAKE) $(PARALLEL) musl-kills
+	@$(O)/kills --seed $(SEED) $(addprefix --kills ,$(KILLS)) \
+	  $(addprefix --seconds ,$(or $(SECONDS),$(if $(KILLS),,60))) \
+	  $$(command -v musl-gcc > /dev/null && echo --musl build/musl/kills)
+
+.PHONY: lifecycle
+lifecycle:  ## check random histories against a model (SECONDS=60 SEED=1 LUA= MIXED=1 SCRIPT= TREE=)
+	@$(CHECK_NUMBERS) FAULTS '$(FAULTS)'
+	@sh tools/install-deps.sh
+	@$(MAKE) $(PARALLEL) built
+	@SEDIMENT_LUA='$(LUA)' '$(LUA)' spec/lifecycle/main.lua --seed $(SEED) $(addprefix --seconds ,$(SECONDS)) \
+	  $(addprefix --faults ,$(FAULTS)) $(if $(SCRIPT),--script '$(SCRIPT)') $(if $(TREE),--tree '$(TREE)') \
+	  $(if $(filter-out 0,$(MIXED)),--mixed)
+
+.PHONY: nginx
+nginx:  ## reload, upgrade and kill nginx under load (SECONDS=60 SEED=1)
+	@$(CHECK_NUMBERS)
+	@sh tools/install-deps.sh
+	@$(MAKE) $(PARALLEL) built
+	@eval "$$(sh tools/env.sh '$(LUA)')"; LUA_PATH="spec/?.lua;spec/support/?.lua;$$LUA_PATH" '$(LUA)' spec/nginx/soak.lua '$(or $(SECONDS),60)' '$(SEED)'
+
+.PHONY: tiering
+tiering:  ## run the tiered storage specs against temporary MinIO and SeaweedFS servers
+	@sh tools/install-deps.sh
+	@$(MAKE) $(PARALLEL) built
+	@sh tools/s3-server.sh run true
+	@S3_SERVICE=seaweedfs sh tools/s3-server.sh run true
+	@$(MAKE) -s test ONLY='s3/[ms]*_lua'
+
+.PHONY: deployment
+deployment:  ## run the rates job with nginx, a sidecar and the command (needs root)
+	@RATES=all $(MAKE) -s test ONLY==lua5.4/deployment/rates_spec
+	@grep 'in both tables' build/test-logs/lua5.4/deployment/rates_spec.log || \
+	  { cat build/test-logs/lua5.4/deployment/rates_spec.log; exit 1; }
