@@ -1,7 +1,6 @@
 -- A view that joins a price list with the latest exchange rates, and sorts it by price in euros.
 --     lua examples/rates.lua [store folder]
 --     lua examples/prices.lua [store folder]
-if not pcall(require, "cjson") then return print "\ninstall lua-cjson to see a view" end
 local here = arg[0]:match "^(.*/)" or "./"
 local store = assert(require("sediment").open(arg[1] or here .. "data/rates-store"))
 

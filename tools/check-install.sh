@@ -57,6 +57,9 @@ check_modules() {
         > example.lua
     run_lua example.lua > example.out
     [ -s example.out ] || fail "the README's example printed nothing"
+    run_lua -e 'assert(not pcall(require, "cjson"), "this would shadow the lua-cjson of OpenResty")
+        local rows = assert(require("sediment").open("json"):kv("rows", { format = "json" }))
+        assert(rows:put("k", { n = 1.5 }) and rows:get("k").n == 1.5)'
     case $rocks in *kafka*) run_lua -e 'require "sediment.kafka"' ;; esac
 }
 

@@ -92,8 +92,12 @@ double sdm_read_real(const char *text) {
     double size = (double)digits / TENS[point ? p - point : 0];
     return *text == '-' ? -size : size;
   }
+  return sdm_strtod(text, NULL);
+}
+
+double sdm_strtod(const char *text, char **end) {
   locale_t before = enter_c_locale();
-  double value = strtod(text, NULL);
+  double value = strtod(text, end);
   leave_c_locale(before);
   return value;
 }

@@ -20,6 +20,9 @@ double sdm_widened(double single);
 /* Reads a valid JSON number, which something other than a digit must follow. */
 double sdm_read_real(const char *text);
 
+/* As strtod in the C locale. */
+double sdm_strtod(const char *text, char **end);
+
 static inline size_t sdm_base64_size(size_t size) { return (size + 2) / 3 * 4; }
 char *sdm_spell_base64(char *out, const uint8_t *p, size_t size);
 

@@ -62,4 +62,5 @@ return {
   open = new_open(scheduler),
   mirror = lazy.build(function() return new_mirror(scheduler) end),
   now = sediment.now,
+  null = sediment.null,
 }

@@ -50,6 +50,7 @@ end
 ---@field open fun(path: string, options?: sediment.open_options): sediment.store?, string?, string?
 ---@field mirror fun(options: sediment.mirror_options): sediment.mirror
 ---@field now fun(): integer
+---@field null lightuserdata JSON's null
 ---@field restore fun(url: string, dir: string, options?: table): table[]?, string?, string?
 ---@field open_partition fun(dir: string): sediment.partition?, string?, string?
 return {
@@ -57,6 +58,7 @@ return {
   open = open(),
   mirror = lazy.build(mirror),
   now = core.wall_ms,
+  null = core.null,
   restore = core.restore,
   open_partition = open_partition,
 }

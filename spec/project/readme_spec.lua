@@ -73,7 +73,7 @@ describe("README.md", function()
   it("lists the methods that there are", function()
     local topic, store = support.topic {}
     local functions = {}
-    for name, f in pairs(sediment) do functions[name] = type(f) == "function" or nil end
+    for name in pairs(sediment) do functions[name] = not name:find "^_" or nil end
     assert.same(functions, listed "sediment")
     assert.same(methods(store), listed "store")
     assert.same(methods(topic), listed "topic")

@@ -334,10 +334,24 @@ static int number_text(lua_State *L) {
   return 1;
 }
 
+/* core.read_float(text) -> what strtod reads in the C locale, or nil unless that is all of it */
+static int read_float(lua_State *L) {
+  size_t size;
+  const char *text = luaL_checklstring(L, 1, &size);
+  char *end;
+  double value = sdm_strtod(text, &end);
+  if (size == 0 || end != text + size) return 0;
+  lua_pushnumber(L, value);
+  return 1;
+}
+
 void sdml_add_json_read(lua_State *L) {
   static const luaL_Reg functions[] = {{"json_read", json_read},
                                        {"json_writer", sdml_json_writer},
                                        {"number_text", number_text},
+                                       {"read_float", read_float},
                                        {NULL, NULL}};
   sdml_functions(L, functions);
+  lua_pushlightuserdata(L, NULL);
+  lua_setfield(L, -2, "null");
 }

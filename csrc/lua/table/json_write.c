@@ -21,7 +21,7 @@ enum { BUFFER = 2, MEMO }; /* stack indexes */
 
 #define HOLES                                                                                      \
   "the array has holes, which would read back as null; use strings as keys, or "                   \
-  "cjson.null as items"
+  "sediment.null as items"
 #define PROXY "the table has __pairs, which is not used; copy its members to a plain table"
 
 typedef struct options {

@@ -1,4 +1,4 @@
--- Converts JSON text into the Lua values that the formats return. It needs no lua-cjson.
+-- Converts JSON text into the Lua values that the formats return.
 local core = require "sediment.core"
 local long_decimals = require "sediment.serde.json.long_decimals"
 local marks = require "sediment.serde.json.marks"

@@ -49,11 +49,10 @@ function state_table.open(log, scheduler, store, name, options)
   local topic, message, code = open_topic(log, store, name, options)
   if not topic then return nil, message, code end
 
-  local values, keys, codec
+  local values, keys
   log, values, keys = formats.prepare(log, scheduler, store, name, options)
   local common = fields.new({ log = log, scheduler = scheduler, store = store, name = name }, topic)
-  codec, message, code = codec_of(common, options, values)
-  if not codec then return nil, message, code end
+  local codec = codec_of(common, options, values)
   common.decode, common.encode, common.format = codec.decode, codec.encode, values or false
   common.has_callbacks = (options.on_change or options.decode or options.index) ~= nil
   common.pace = scheduler:pacer(options.follow or options.time) or false

@@ -48,9 +48,7 @@ local function nothing() end
 ---@param run sediment.job.run
 ---@return sediment.view.job
 function Job.new(run)
-  local cjson = optional_module "cjson"
-  if not cjson then errors.fail("unsupported", "views need lua-cjson; install it") end
-  local decode, encode = json.new_sorted(cjson)
+  local decode, encode = json.new_sorted(optional_module "cjson")
   start.lock(run)
   return setmetatable({
     run = run, plan = run.script.plan, views = {}, by_name = {}, sources = {}, topics = {},

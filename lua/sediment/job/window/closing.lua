@@ -68,8 +68,7 @@ function Set:open(store, name, given)
   self.run.output:fence() -- The windows are read only once.
   local of_job, message, code = store:kv(name, TABLE)
   if not of_job then return nil, message, code end
-  window.contents, message, code = Contents.new(of_job, window.format)
-  if not window.contents then return nil, message, code end
+  window.contents = Contents.new(of_job, window.format)
   local header = window.contents:header()
   window.job = core.digest("", { { value = self.run.options.group } })
   if header == false then return nil, FOREIGN:format(name, "other keys"), "exists" end

@@ -58,13 +58,12 @@ end
 
 ---@param of_job sediment.job.table without a format
 ---@param name string the format of the values
----@return sediment.window.contents?, string?, string?
+---@return sediment.window.contents
 function Contents.new(of_job, name)
   local named
   if name ~= "json" and name ~= "string" then named = format.new("value", name) end
   local options = { format = name, is_fresh = true, keeps_floats = true }
-  local chosen, message, code = codec.new(of_job.name, options, named)
-  if not chosen then return nil, message, code end
+  local chosen = codec.new(of_job.name, options, named)
   return (setmetatable({
     table = of_job, decode = chosen.decode or same, encode = chosen.encode or only_text,
     spare = false,

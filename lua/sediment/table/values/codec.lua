@@ -85,9 +85,7 @@ end
 ---@param options table
 ---@param format? sediment.format
 ---@param warn? fun(problem: string)
----@return sediment.table.codec? codec
----@return string? message
----@return string? code
+---@return sediment.table.codec
 function codec.new(topic, options, format, warn)
   local call = options.decode and caller_of(options.decode, options.decode_key)
   local own = call and decoder(topic, call) or false
@@ -97,7 +95,6 @@ function codec.new(topic, options, format, warn)
   end
   if options.format ~= "json" then return { decode = own, encode = false } end
   local cjson = optional_module "cjson"
-  if not cjson then return nil, 'format = "json" needs lua-cjson; install it', "unsupported" end
   local function guard(step) return decoder(topic, step) end
   local decode, encode = json.new(cjson, options.is_fresh, options.keeps_floats, warn, guard)
   return { decode = decode, encode = encode }

@@ -6,7 +6,7 @@ local marks = require "sediment.serde.json.marks"
 local rounding = require "sediment.table.values.rounding"
 local small_integers = require "sediment.table.values.small_integers"
 
-local EXACT, EXPONENT_MAX, INTEGER_BYTES_MAX = 2 ^ 53, 1e9, 40
+local EXACT, INTEGER_BYTES_MAX = 2 ^ 53, 40
 
 local tointeger, math_type = rawget(math, "tointeger"), rawget(math, "type")
 local arrays, digits, spellings = marks.arrays, marks.digits, marks.spellings
@@ -15,31 +15,27 @@ local arrays, digits, spellings = marks.arrays, marks.digits, marks.spellings
 ---@field value number
 ---@field text string
 
--- lua-cjson returns floats, so on Lua 5.4 a stored 5 would print as "5.0".
+-- On Lua 5.4, a float 5 would print as "5.0".
 local function narrowed(number)
   if not tointeger or math.abs(number) >= EXACT then return number end
   return tointeger(number) or number
 end
 
----@param cjson table
 ---@param token string
 ---@return number value
 ---@return boolean is_standard false for extensions of lua-cjson, such as 0x10
-local function number_of(cjson, token)
+local function number_of(token)
   if #token <= INTEGER_BYTES_MAX and token:find "^%-?[1-9]%d*$" then
     return tonumber(token) --[[@as number]], true
   end
+  local float = core.read_float(token) or error("invalid number " .. token)
   local whole, point, fraction, rest = token:match "^(%-?%d+)(%.?)(%d*)(.*)$"
-  if not whole then return cjson.decode(token), false end
-  local exponent = rest == "" and "0" or rest:match "^[eE]([+-]?%d+)$"
-  if not exponent then return cjson.decode(token), false end
+  if not whole or rest:find "^[^eE]" then return float, false end
 
   local is_standard = not whole:find "^%-?0%d" and (point == "") == (fraction == "")
   local integer = math_type and whole == token and tonumber(token)
   if integer and math_type(integer) == "integer" then return integer, is_standard end
-  -- lua-cjson reads a decimal point by the locale that it was loaded in, so it gets none.
-  local shift = math.max(-EXPONENT_MAX, math.min(EXPONENT_MAX, tonumber(exponent) or 0)) - #fraction
-  return narrowed(cjson.decode(("%s%se%.0f"):format(whole, fraction, shift))), is_standard
+  return narrowed(float), is_standard
 end
 
 local function note(notes, parent, key, what)
@@ -53,7 +49,7 @@ end
 ---@param key any
 ---@return number|string
 local function convert(settings, token, parent, key)
-  local value, is_standard = number_of(settings.cjson, token)
+  local value, is_standard = number_of(token)
   if settings.is_strict and not is_standard then error("invalid number " .. token) end
   if settings.keeps_floats and token:find "[.eE]" then value = tonumber(token) or value end
   local is_coarse = rounding.is_coarse(value)
@@ -108,8 +104,9 @@ end
 ---@param guard sediment.json.guard
 ---@return fun(text: string, key?: string, partition?: integer, offset?: integer): any
 return function(settings, guard)
-  local read, null = core.json_read, settings.cjson.decode "null"
-  local array_meta, keeps_floats = getmetatable(settings.cjson.decode "[]"), settings.keeps_floats
+  local read, cjson, keeps_floats = core.json_read, settings.cjson, settings.keeps_floats
+  local null = cjson and cjson.decode "null" or core.null
+  local array_meta = cjson and getmetatable(cjson.decode "[]")
   local complete = guard(function(value, _, deferred) return finish(settings, value, deferred) end)
 
   return function(text, key, partition, offset)

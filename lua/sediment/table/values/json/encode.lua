@@ -34,6 +34,13 @@ local function cached(e, find, t)
   return cache[t]
 end
 
+-- Rejects what JSON cannot hold, except for lua-cjson's own constants, such as empty_array.
+local function encode_other(e, value)
+  if e.settings.cjson then return e.settings.cjson.encode(value) end
+  local problem = type(value) == "number" and "must not be NaN or Inf" or "type not supported"
+  error(("Cannot serialise %s: %s"):format(type(value), problem), 0)
+end
+
 -- ---- numbers ----
 
 --- Finds the coarse numbers of a table by value, since the program may have moved them. If two
@@ -110,7 +117,7 @@ local function coarse_text(e, number, parent, spelling)
   if spellings[parent] then known = cached(e, coarse_numbers, parent)[number] end
   if type(known) == "string" then return known end
   if known and spelling then return spelling end
-  if math.abs(number) == math.huge then return e.settings.cjson.encode(number) end
+  if math.abs(number) == math.huge then return encode_other(e, number) end
   if known ~= nil or may_be_rounded(e.settings, number) then
     error(ROUNDED:format(("%.0f"):format(number)), 0)
   end
@@ -123,7 +130,7 @@ end
 ---@param key any
 ---@return string
 local function encode_number(e, number, parent, key)
-  if number ~= number then return e.settings.cjson.encode(number) end
+  if number ~= number then return encode_other(e, number) end
   local own = own_spelling(number, parent, key)
   local spelling, is_guess = long_decimals.spelling(parent, key, number, own)
   if is_guess then e.settings.warn(DECIMAL) end
@@ -177,20 +184,21 @@ end
 ---@return string? text nil for an ordinary string
 local function spell(e, value, parent, key)
   if type(value) == "number" then return encode_number(e, value, parent, key) end
-  if type(value) ~= "string" then return e.settings.cjson.encode(value) end
+  if type(value) ~= "string" then return encode_other(e, value) end
   return is_integer(e, value, parent, key) and value or nil
 end
 
 ---@param settings sediment.json.settings
 ---@return fun(value: any): string
 return function(settings)
+  local cjson = settings.cjson
   local rules = {
-    array_mt = settings.cjson.array_mt,
-    empty_array_mt = settings.cjson.empty_array_mt,
+    array_mt = cjson and cjson.array_mt,
+    empty_array_mt = cjson and cjson.empty_array_mt,
     array_meta = marks.array_meta,
     -- Escaped URLs are hard to read in a dump. OpenResty's encode_escape_forward_slash changes
     -- every instance of its module.
-    keeps_slashes = settings.is_strict or settings.cjson.encode "/" == '"/"',
+    keeps_slashes = settings.is_strict or cjson and cjson.encode "/" == '"/"',
   }
   function rules.spell(e, value, parent, key)
     e.settings = settings

@@ -12,7 +12,7 @@ local json = {}
 
 --- What the decoder and the encoder of one table share.
 ---@class sediment.json.settings
----@field cjson table
+---@field cjson? table where it is installed, its constants and marks of arrays are honored
 ---@field is_strict? boolean
 ---@field keeps_floats? boolean
 ---@field is_private? boolean no other parser reads the values, so they need not be UTF-8
@@ -35,13 +35,13 @@ local function unguarded(step)
 end
 
 local function new_settings(module, is_strict, warn)
-  local cjson = module.new() -- The program's settings must not change what is stored.
-  if cjson.decode_array_with_array_mt then cjson.decode_array_with_array_mt(true) end
+  local cjson = module and module.new() -- The program's settings must not change what is stored.
+  if cjson and cjson.decode_array_with_array_mt then cjson.decode_array_with_array_mt(true) end
   return { cjson = cjson, is_strict = is_strict, warn = warn or ignore, rounded = {} }
 end
 
 --- Both functions raise what they cannot convert.
----@param module table lua-cjson
+---@param module? table lua-cjson
 ---@param is_strict? boolean
 ---@param keeps_floats? boolean for a window: 2.0 reads back as a float, whose products do not wrap
 ---@param warn? fun(problem: string)
@@ -56,7 +56,7 @@ end
 
 --- The strict functions for views, which compare values by their text. So that must not depend on
 --- the order in which a process finds the members of an object.
----@param module table lua-cjson
+---@param module? table lua-cjson
 ---@return fun(text: string): any decode
 ---@return fun(value: any): string encode
 function json.new_sorted(module)

@@ -1,0 +1,63 @@
+-- No kind of installation guarantees lua-cjson, so JSON must work the same without it.
+local disk = require "disk"
+local scripts = require "scripts"
+
+local WITHOUT_CJSON = 'package.preload.cjson = function() error "not installed" end\n'
+
+local function run(program)
+  local directory = scripts.directory()
+  disk.write(directory .. "/program.lua", program)
+  local output, status = scripts.run(directory, "program.lua")
+  scripts.remove(directory)
+  assert.equal(0, status, output)
+  return output
+end
+
+describe("without lua-cjson,", function()
+  it("tables read, write and reject the same values", function()
+    local program = [=[
+      local sediment = require "sediment"
+      local store = assert(sediment.open "store")
+      local raw, opened = assert(store:kv "t"), nil
+      for _, method in ipairs { "kv", "table" } do
+        for _, text in ipairs {
+          '[null,[],{},"a/b",1.50,-0,1e400,18446744073709551615,1e-99999999999]', "1e22", "null",
+          "[0x10]", "[+1]", "[-Infinity]", "[1.5.5]", "[-]", "[0b1]", "1",
+        } do
+          assert(raw:put("k", text))
+          print(pcall(function()
+            local t = assert(store[method](store, "t", { format = "json" }))
+            opened = t
+            assert(t:put("k", (t:get "k")))
+          end), (raw:get "k"))
+          opened:close()
+        end
+        local t = assert(store[method](store, "t", { format = "json" }))
+        for _, value in ipairs { 0 / 0, math.huge, print, io.stdout, sediment.null } do
+          print(pcall(t.put, t, "k", { value }), (raw:get "k"))
+        end
+        t:close()
+      end]=]
+    local output = run(WITHOUT_CJSON .. program)
+    assert.matches('^true\t%[null,%[%],{},"a/b",1.50,', output)
+    assert.matches("false\t1\ntrue\t%[null%]\n$", output)
+    assert.equal(run(program), output)
+  end)
+
+  it("a view is built, and no module takes the library's name", function()
+    assert.matches("%[2.5,null%]\tfalse\n", run(WITHOUT_CJSON .. [[
+      local sediment = require "sediment"
+      local store = assert(sediment.open "store")
+      assert(store:kv("rows"):put("k", '{"n":2.5}'))
+      local function map(row) return { row.n, sediment.null } end
+      local views = { v = { from = "rows", map = map } }
+      local job = assert(store:job { group = "g", format = "json", views = views })
+      assert(job:wait(60000))
+      job:close()
+      print(store:kv("v"):get "k", (pcall(require, "cjson")))]]))
+  end)
+end)
+
+it("sediment.null is the null of lua-cjson", function()
+  assert.equal(require("cjson").null, require("sediment").null)
+end)
