@@ -34,7 +34,7 @@ SILENT := $(findstring s,$(filter-out --%,$(firstword -$(MAKEFLAGS))))
 show = $(if $(VERBOSE)$(SILENT),,@echo '  $(1) $(patsubst $(O)/%,%,$(patsubst $(B)/%,%,$@))';)
 
 # These goals compile nothing themselves, so they leave the record of detected codecs alone.
-PROBE := $(filter-out clean help deps env rock install-rock uninstall deb aarch64 torture kills lifecycle fuzz nginx \
+PROBE := $(filter-out clean help site release-check deps env rock install-rock uninstall deb aarch64 torture kills lifecycle fuzz nginx \
   kafka changelogs bench-nginx bench-openresty bench-kafka,$(GOALS))
 
 # Each Lua whose headers are found gets modules. CFLAGS_5.4=-IDIR and the like name other headers.
@@ -249,7 +249,7 @@ clean:  ## remove build/
 
 CHECK_NUMBERS = sh tools/check-numbers.sh SECONDS '$(SECONDS)' SEED '$(SEED)'
 
-include tools/install.mk
+include tools/install.mk tools/site/site.mk
 # The sources of a rock or a Debian package have neither tests nor benchmarks.
 include $(wildcard spec/programs.mk spec/suites.mk spec/fuzz/fuzz.mk bench/bench.mk)
 

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Sees to what building (`install-deps.sh build`), building and testing (no argument), or make sabotage, kills, bench, fuzz, deb, aarch64 or kafka (its name as
+# Sees to what building (`install-deps.sh build`), building and testing (no argument), or make sabotage, kills, bench, fuzz, deb, site, aarch64 or kafka (its name as
 # argument) needs. On a Debian system, as root, it installs what is missing; elsewhere it lists that. Silent when nothing is missing.
 # Needs a shell only.
 #
@@ -41,6 +41,7 @@ missing() {                               # missing need|wish "PACKAGES" "WHAT F
 # LuaJIT's packages are named once it is known what is offered, that is, after apt-get update.
 look() {
     need='' wish='' list=''
+    if [ "$scope" = site ]; then look_for_venv; return; fi
     luajit='luajit libluajit-5.1-dev'
     if offered luajit2; then luajit='luajit2 libluajit2-5.1-dev'; fi
     have cc || missing need 'gcc libc6-dev' 'a C compiler with the address, undefined-behaviour and thread sanitizers'
@@ -56,7 +57,6 @@ look() {
     header zstd.h || missing wish libzstd-dev 'the codec zstd'
     header xxhash.h || missing need libxxhash-dev 'xxhash.h, the hash of keys and segments'
     has_argparse "${LUA54:-lua5.4}" || [ "$scope" != build ] || missing wish lua-argparse 'parses the arguments of the sediment command'
-    [ "$scope" != build ] || has_module cjson || missing wish lua-cjson 'JSON values and views'
     have gzip || missing need gzip "unpacks the example's data"
     if [ "$scope" = kafka ]; then look_for_kafka; fi
     if [ "$scope" = changelogs ]; then look_for_kafka; look_for_databases; fi
@@ -82,6 +82,10 @@ look() {
     header librdkafka/rdkafka.h rdkafka || missing "$rdkafka" librdkafka-dev 'stores on a Kafka cluster, and their tests'
     look_for_nginx
     look_for_s3
+}
+
+look_for_venv() {
+    python3 -c 'import ensurepip' 2> /dev/null || missing need python3-venv 'installs MkDocs'
 }
 
 look_for_s3() {
@@ -110,6 +114,7 @@ look_for_full() {
     have javac || missing wish default-jdk-headless 'runs a Kafka broker (JDK 17 or later)'
     have mvn || missing wish maven "fetches Kafka's jars"
     have python3 || missing need python3 "checks the broker's ports"
+    look_for_venv
     have kcat || missing wish kcat 'reads what the cluster specs have written'
     have fincore || missing wish util-linux-extra 'fincore, which shows the page cache'
     have chromium || missing wish chromium 'renders the HTML report'

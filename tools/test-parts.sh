@@ -183,6 +183,7 @@ check tidy/lint-clang-tidy 'sh tools/lint.sh clang-tidy'
 check tidy/lint-lua-language-server 'sh tools/lint.sh lua-language-server'
 check tidy/lint-syntax 'sh tools/lint.sh syntax'
 [ "$(uname -m)" != x86_64 ] || check aarch64/exchange 'sh tools/aarch64/run.sh exchange/'
+check install/site 'sh tools/site/check.sh'
 check install/rock_lua5.4 "sh tools/check-install.sh rock $lua54"
 check install/git_luajit "sh tools/check-install.sh git $luajit"
 check install/deb 'sh tools/debian/check.sh'

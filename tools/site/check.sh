@@ -1,0 +1,17 @@
+#!/bin/sh
+# Builds the site, and searches it from its directory in a browser without a network.
+set -eu
+cd "$(dirname "$0")/../.."
+command -v "${CHROMIUM:-chromium}" > /dev/null || { echo 'Chromium is not installed'; exit 77; }
+fail() { echo "$*"; exit 1; }
+
+make -s site
+if grep -rE '<(script|link|img)[^>]*"(https?:)?//' --include='*.html' build/site; then
+    fail 'a page loads a file from the network'
+fi
+page=$(sh tools/chromium.sh --virtual-time-budget=20000 --dump-dom \
+    "file://$PWD/build/site/api/view.html?q=standby")
+case $page in
+*'/site/job-reference.html'*'<mark>standby</mark>'*) ;;
+*) fail 'the search does not find "standby"' ;;
+esac

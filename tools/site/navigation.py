@@ -1,0 +1,21 @@
+"""Derives the navigation from the manual's index, so that each page is listed only once."""
+import re
+
+ROW = re.compile(r"\| \[([^]]+)\]\(([^)#]+)\) \|")
+
+
+def on_files(files, config):
+    def text_of(uri):
+        return files.src_uris[uri].content_string
+
+    def entry(title, uri):
+        if uri != "api.md":
+            return {title: uri}
+        return {title: [{"Overview": uri}] + entries(text_of(uri))}
+
+    def entries(text):
+        return [entry(title, uri) for title, uri in ROW.findall(text)]
+
+    sections = text_of("index.md").split("\n## ")[1:]
+    config.nav = [{"Contents": "index.md"}]
+    config.nav += [{section.splitlines()[0]: entries(section)} for section in sections]
