@@ -2,6 +2,8 @@
 
 .PHONY: bench
 
+commit_of = $(foreach v,$(1),$(shell sed -n 's/^$(v) //p' tools/releases.txt))
+
 build/bench/figures: bench/kafka_cleaner.c
 build/bench/stalls: private LDLIBS += -Wl,--wrap=fsync -Wl,--wrap=fdatasync
 
@@ -83,19 +85,19 @@ bench-scale:  ## measure how each operation grows at ten times the size (ARGS="t
 	@eval "$$(sh tools/env.sh '$(LUA)')"; '$(LUA)' bench/scale.lua $(ARGS)
 
 .PHONY: bench-compare
-bench-compare:  ## compare append times with another commit (BASE=60d653d ROUNDS=15)
+bench-compare:  ## compare append times with release 0.1.0 or a commit (BASE= ROUNDS=15)
 	@sh tools/check-numbers.sh ROUNDS '$(ROUNDS)'
 	@sh tools/install-deps.sh build
 	@$(MAKE) $(PARALLEL) built
 	@CC='$(CC)' CFLAGS='$(CFLAGS)' LIBS='$(LDFLAGS) $(LDLIBS)' LUA54='$(LUA54)' LUAJIT='$(LUAJIT)' \
-	  sh bench/compare.sh '$(or $(BASE),60d653d)' $(or $(ROUNDS),15)
+	  sh bench/compare.sh '$(or $(BASE),$(call commit_of,0.1.0))' $(or $(ROUNDS),15)
 
 .PHONY: bench-ratios
 bench-ratios:  ## check the cost of features and sizes, and compare with earlier releases (ONLY=)
 	@sh tools/install-deps.sh build
 	@$(MAKE) $(PARALLEL) built
 	@mkdir -p build/bench/data
-	@for commit in 829903c 2397bd57 edae098c; do \
+	@for commit in $(call commit_of,0.2.0 0.3.0 0.4.0); do \
 	  tree=$$(sh tools/build-commit.sh $$commit '$(CFLAGS)') || exit 1; set -- "$$@" "$$tree"; done; \
 	for lua in '$(LUAJIT)' '$(LUA54)'; do \
 	  "$$lua" bench/ratios/init.lua "$$@" '$(ONLY)' || exit 1; done
@@ -140,7 +142,8 @@ bench-jobs:  ## compare jobs that keep their state in tables or windows with rel
 	@sh tools/install-deps.sh build
 	@$(MAKE) $(PARALLEL) built
 	@mkdir -p build/bench/data
-	@release=$$(sh tools/build-commit.sh 2397bd57 '$(CFLAGS)') && eval "$$(sh tools/env.sh '$(LUAJIT)')" && \
+	@release=$$(sh tools/build-commit.sh $(call commit_of,0.3.0) '$(CFLAGS)') && \
+	  eval "$$(sh tools/env.sh '$(LUAJIT)')" && \
 	  '$(LUAJIT)' bench/job_state.lua "$$release"
 
 .PHONY: bench-queue
@@ -154,9 +157,10 @@ bench-queue:  ## compare the work queue with SQLite, and with Redis and beanstal
 bench-wakeups:  ## compare idle wake-ups, tailing delay and appends with release 0.2.0
 	@sh tools/install-deps.sh bench
 	@$(MAKE) $(PARALLEL) built
-	@release=$$(sh tools/build-commit.sh 829903c '$(CFLAGS)') && eval "$$(sh tools/env.sh '$(LUAJIT)')" && \
+	@release=$$(sh tools/build-commit.sh $(call commit_of,0.2.0) '$(CFLAGS)') && \
+	  eval "$$(sh tools/env.sh '$(LUAJIT)')" && \
 	  LUA_PATH="spec/?.lua;spec/support/?.lua;$$LUA_PATH" '$(LUAJIT)' bench/wakeups/init.lua "$$release"
-	@$(MAKE) bench-compare BASE=829903c ROUNDS=7
+	@$(MAKE) bench-compare BASE=$(call commit_of,0.2.0) ROUNDS=7
 
 .PHONY: bench-changelogs
 bench-changelogs:  ## compare the decoders and Debezium's events with lua-cjson

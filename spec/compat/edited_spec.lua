@@ -36,8 +36,8 @@ end
 
 local function with_release(f)
   return function()
-    local tree = releases.build "127eaddb"
-    if not tree then return pending "needs 127eaddb in the git history" end
+    local tree = releases.build(releases.COMMITS["0.6.0"])
+    if not tree then return pending "needs 0.6.0 in the git history" end
     f(tree)
   end
 end

@@ -9,11 +9,11 @@ local server = require "nginx.server"
 local support = require "support"
 
 local RELEASES = {
-  { commit = "60d653d", format = 1 },
-  { commit = "829903c", format = 3 },
+  { commit = releases.COMMITS["0.1.0"], format = 1 },
+  { commit = releases.COMMITS["0.2.0"], format = 3 },
   { commit = releases.LAST, format = 5 },
 }
-local LAST_OF_FORMAT_4, FIRST_OF_FORMAT_5 = "edae098c", "11b9efb3"
+local LAST_OF_FORMAT_4, FIRST_OF_FORMAT_5 = releases.COMMITS["0.4.0"], releases.COMMITS["0.5.0"]
 local VERSION_OFFSET = 8
 
 -- Appends one record and keeps the store open until the process is killed or DIR/hold is removed.

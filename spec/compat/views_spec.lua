@@ -92,8 +92,8 @@ describe("the views in views-5", function()
   end)
 
   it("are read by release 0.6.0, which writes their inputs while their job runs", function()
-    local tree = releases.build "127eaddb"
-    if not tree then return pending "needs 127eaddb in the git history" end
+    local tree = releases.build(releases.COMMITS["0.6.0"])
+    if not tree then return pending "needs 0.6.0 in the git history" end
     local program = disk.script(directory .. "old.lua", OLD_PROGRAM)
     local function old(lines)
       local command = "eval \"$(sh '%s/tools/env.sh' %s)\"; %s '%sstore' '%s' 2>&1"

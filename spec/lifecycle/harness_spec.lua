@@ -67,8 +67,8 @@ describe("the life-cycle test", function()
 
   for _, kind in ipairs { "tables", "checkpoint", "both" } do
     it("finds the double count of release 0.5.0 in a job of the kind " .. kind, function()
-      local tree = releases.build "11b9efb3"
-      if not tree then return pending "needs 11b9efb3 in the git history" end
+      local tree = releases.build(releases.COMMITS["0.5.0"])
+      if not tree then return pending "needs 0.5.0 in the git history" end
       local steps = script.parse("cached_job shortage=disk count=5 failures=4 kind=" .. kind)
       local fault = assert(history.run(steps, { tree = tree }), "no fault was found")
       assert.matches("^a job with a cache has counted", fault.message)

@@ -1,8 +1,12 @@
 -- Builds earlier releases from the git history.
 local releases = {}
 
---- The commit of the release with which this tree must share a live store.
-releases.LAST = "127eaddb"
+--- COMMITS has each release's commit by version. This tree must share a live store with LAST.
+releases.COMMITS = {}
+for line in io.lines "tools/releases.txt" do
+  local version, commit = line:match "^([%d.]+) (%x+)$"
+  if version then releases.COMMITS[version], releases.LAST = commit, commit end
+end
 
 local NOT_IN_HISTORY = "77"
 local trees = {}
