@@ -17,6 +17,10 @@ test-full:  ## run the slow tests: sanitizers, musl, simulations, rocks, a Kafka
 test-repeats:  ## repeat some of those tests on more builds; .ci/run leaves these out
 	@$(call RUN_TESTS,repeats)
 
+.PHONY: release-check
+release-check:  ## run each test and benchmark that .ci/run does not, at a small size (ONLY=name)
+	@sh tools/check-release.sh '$(ONLY)'
+
 test-list:  ## list the test parts that ONLY= can select
 	@sh tools/test-parts.sh | awk -F '|' '{ printf "%-12s %s\n", ($$1 == "quick" ? "test" : "test-" $$1), $$2 }'
 
@@ -78,50 +82,54 @@ aarch64:  ## cross-build for 64-bit ARM, test under qemu-user and exchange a sto
 # ---- injected faults ----
 
 torture:  ## simulate a crash at every system call (SECONDS=1200 SEED=1)
-	@$(CHECK_NUMBERS)
+	@$(CHECK_NUMBERS) HISTORIES '$(HISTORIES)'
 	@sh tools/install-deps.sh build
 	@$(MAKE) $(PARALLEL) $(O)/torture $(O)/checkpoints $(O)/tables $(O)/tiering $(O)/owners $(O)/expiry $(O)/transactions $(O)/5.4/queue $(O)/5.4/views
-	@$(O)/transactions --seed $(SEED) --histories 80
-	@$(O)/5.4/queue --seed $(SEED) --histories 30
-	@$(O)/5.4/views --seed $(SEED) --histories 20
-	@$(O)/expiry --seed $(SEED) --histories 100
-	@$(O)/tiering --seed $(SEED) --histories 40
-	@$(O)/owners --seed $(SEED) --histories 400
-	@$(O)/tables --seed $(SEED) --histories 100
-	@$(O)/checkpoints --seed $(SEED) --histories 10
+	@$(O)/transactions --seed $(SEED) --histories $(or $(HISTORIES),80)
+	@$(O)/5.4/queue --seed $(SEED) --histories $(or $(HISTORIES),30)
+	@$(O)/5.4/views --seed $(SEED) --histories $(or $(HISTORIES),20)
+	@$(O)/expiry --seed $(SEED) --histories $(or $(HISTORIES),100)
+	@$(O)/tiering --seed $(SEED) --histories $(or $(HISTORIES),40)
+	@$(O)/owners --seed $(SEED) --histories $(or $(HISTORIES),400)
+	@$(O)/tables --seed $(SEED) --histories $(or $(HISTORIES),100)
+	@$(O)/checkpoints --seed $(SEED) --histories $(or $(HISTORIES),10)
 	@exec $(O)/torture --seconds $(or $(SECONDS),1200) --first $(SEED) --jobs $$(nproc 2> /dev/null || echo 2)
 
+SAMPLE = $(addprefix --every ,$(EVERY))
 flips:  ## flip every bit and truncate every file of small stores (SEEDS="1 2 3")
-	@sh tools/check-numbers.sh $(foreach seed,$(SEEDS),SEEDS '$(seed)')
+	@sh tools/check-numbers.sh $(foreach seed,$(SEEDS),SEEDS '$(seed)') EVERY '$(EVERY)'
 	@sh tools/install-deps.sh build
 	@$(MAKE) $(PARALLEL) $(O)/flips $(O)/checkpoints $(O)/tables
-	@$(O)/tables --flips
+	@$(O)/tables --flips $(SAMPLE)
 	@$(O)/checkpoints --flips
 	@for seed in $(or $(SEEDS),1 2 3); do for closed in '' --unclean; do for opened in '' --readonly; do \
-	  for copied in '' --copied; do $(O)/flips --seed $$seed $$closed $$opened $$copied || exit 1; \
+	  for copied in '' --copied; do \
+	  $(O)/flips $(SAMPLE) --seed $$seed $$closed $$opened $$copied || exit 1; \
 	  done; done; done; done
 
 SWEEPS := build/errors build/syscalls build/5.4/memory build/luajit/memory
 sweeps: flips  ## run flips, then fail every system call and allocation once
 	@$(MAKE) $(PARALLEL) $(SWEEPS)
-	@build/errors --seeds 7
-	@build/syscalls --seeds 6
-	@build/5.4/memory
-	@build/luajit/memory
+	@build/errors --seeds 7 $(SAMPLE)
+	@build/syscalls --seeds 6 $(SAMPLE)
+	@build/5.4/memory $(SAMPLE)
+	@build/luajit/memory $(SAMPLE)
 
+kill_lua = eval "$$(sh tools/env.sh '$(LUA)')"; \
+  '$(LUA)' spec/kills/$(1).lua $(or $(LUA_KILLS),$(2)) $(SEED)
 kills:  ## kill and stop processes that share a store (SECONDS=60 or KILLS=n, SEED=1)
-	@$(CHECK_NUMBERS) KILLS '$(KILLS)'
+	@$(CHECK_NUMBERS) KILLS '$(KILLS)' LUA_KILLS '$(LUA_KILLS)'
 	@sh tools/install-deps.sh kills
 	@$(MAKE) $(PARALLEL) $(O)/kills $(O)/table_steps built
 	@$(O)/table_steps || [ $$? = 77 ]
-	@eval "$$(sh tools/env.sh '$(LUA)')"; '$(LUA)' spec/kills/tables.lua 300 $(SEED)
-	@eval "$$(sh tools/env.sh '$(LUA)')"; '$(LUA)' spec/kills/counters.lua 300 $(SEED)
-	@eval "$$(sh tools/env.sh '$(LUA)')"; '$(LUA)' spec/kills/mirrors.lua 500 $(SEED)
-	@eval "$$(sh tools/env.sh '$(LUA)')"; '$(LUA)' spec/kills/bank.lua 1000 $(SEED)
-	@eval "$$(sh tools/env.sh '$(LUA)')"; '$(LUA)' spec/kills/queue.lua 500 $(SEED)
-	@eval "$$(sh tools/env.sh '$(LUA)')"; '$(LUA)' spec/kills/reminders.lua 300 $(SEED)
-	@eval "$$(sh tools/env.sh '$(LUA)')"; '$(LUA)' spec/kills/views.lua 300 $(SEED)
-	@eval "$$(sh tools/env.sh '$(LUA)')"; '$(LUA)' spec/kills/checkpoints.lua 100 $(SEED)
+	@$(call kill_lua,tables,300)
+	@$(call kill_lua,counters,300)
+	@$(call kill_lua,mirrors,500)
+	@$(call kill_lua,bank,1000)
+	@$(call kill_lua,queue,500)
+	@$(call kill_lua,reminders,300)
+	@$(call kill_lua,views,300)
+	@$(call kill_lua,checkpoints,100)
 	@! command -v musl-gcc > /dev/null || $(MAKE) $(PARALLEL) musl-kills
 	@$(O)/kills --seed $(SEED) $(addprefix --kills ,$(KILLS)) \
 	  $(addprefix --seconds ,$(or $(SECONDS),$(if $(KILLS),,60))) \
