@@ -29,6 +29,13 @@ describe("sediment put and delete", function()
     assert.equal("1", store:kv "t":get "-1")
   end)
 
+  it("delay a task, but not the value", function()
+    support.succeeded(sediment("put", "t", "k", "v", "--delay=1d", "--store=store"))
+    assert.equal("v", store:kv "t":get "k")
+    local queue = assert(store:queue("t", { group = "g", latest = true }))
+    assert.equal("delayed", assert(queue:tasks())[1].state)
+  end)
+
   it("store stdin byte for byte", function()
     local state = assert(store:kv "t")
     for _, value in ipairs { "\n", "-", ("é\0\255\r\n"):rep(20000) } do

@@ -30,6 +30,7 @@ function put.define(command)
   formats.define(command, "key", true)
   formats.define(command, "value", true)
   ttl.define(command, "Let the key expire after this time, such as 30m.")
+  ttl.define_delay(command, "Make the record due in a queue after this time.")
 end
 
 --- Stops once it has more than `limit` bytes, because the input may be endless.
@@ -90,7 +91,7 @@ function put.execute(given)
       errors.fail("policy", "topic '%s': %s, or pass --value-format string to store VALUE as it is",
         given.topic, dict_topic.ADVICE)
     end
-    must(state:put(given.key, value, { ttl = given.ttl }))
+    must(state:put(given.key, value, { ttl = given.ttl, delay = given.delay }))
     ttl.explain(given)
     return 0
   end)
