@@ -309,10 +309,10 @@ describe("a queue's tasks", function()
   it("are listed and changed by the command", function()
     support.now = os.time() * 1000
     fill()
-    assert(topic:append("\27[2J\255", "v"))
+    assert(topic:append("\27[2J\255\226\128\174\226\129\166é", "v"))
     local output = command "--tasks"
     assert.matches("\nwaiting +0 +1  waiting +1  %S+Z  it is down\n", output)
-    assert.matches("\n\\x1b[2J\\xff ", output, 1, true)
+    assert.matches("\n\\x1b[2J\\xff\\xe2\\x80\\xae\\xe2\\x81\\xa6é ", output, 1, true)
     assert.matches('"error":"no such user".*"state":"dead"', (command("--tasks", "--json")))
     assert.matches("more tasks", (select(2, command("--tasks", "--limit", "6"))))
     assert.equal("due now: 1 dead\n", (command("--run", "--offset", "0")))

@@ -7,9 +7,6 @@ local ENTITIES =
   { ["&"] = "&amp;", ["<"] = "&lt;", [">"] = "&gt;", ['"'] = "&quot;", ["'"] = "&#39;" }
 local unpack = table.unpack or rawget(_G, "unpack")
 
--- U+202A to U+202E and U+2066 to U+2069 would reorder the text that follows a name.
-local BIDI_CONTROLS = { "\226(\128)([\170-\174])", "\226(\129)([\166-\169])" }
-
 ---@param second string
 ---@param third string
 ---@return string
@@ -21,7 +18,7 @@ end
 ---@return string
 local function escape(plain)
   local shown = text.printable(plain)
-  for _, pattern in ipairs(BIDI_CONTROLS) do
+  for _, pattern in ipairs(text.BIDI_CONTROLS) do
     shown = shown:gsub(pattern, code_point)
   end
   return (shown:gsub("[&<>\"']", ENTITIES))

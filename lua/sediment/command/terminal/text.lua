@@ -144,12 +144,25 @@ end
 
 -- ------------------------------------------------------------------------------------------------------------------------------- tables
 
+--- U+202A to U+202E and U+2066 to U+2069 would reorder the text that follows a name.
+text.BIDI_CONTROLS = { "\226(\128)([\170-\174])", "\226(\129)([\166-\169])" }
+
+local function escape_bidi(second, third)
+  return escape "\226" .. escape(second) .. escape(third)
+end
+
+local function escape_cell(cell)
+  cell = text.escaped(cell)
+  for _, pattern in ipairs(text.BIDI_CONTROLS) do cell = cell:gsub(pattern, escape_bidi) end
+  return cell
+end
+
 --- Prints rows of texts in columns; those of the columns in `right` begin with blanks.
 function text.print_rows(rows, right)
   local widths, lines = {}, {}
   for _, row in ipairs(rows) do
     for i, cell in ipairs(row) do
-      row[i] = text.escaped(cell)
+      row[i] = escape_cell(cell)
       widths[i] = math.max(widths[i] or 0, #row[i])
     end
   end
