@@ -55,6 +55,18 @@ describe("sediment run --standby", function()
     takes_over(function() first:stop() end)
   end)
 
+  it("is needed beside a job or a consumer, or else the group is busy", function()
+    write(KINDS.tables)
+    local job = assert(store:job { group = "s", topics = { "t" }, tables = {}, on_record = type })
+    assert(job:wait(60000))
+    assert.matches("group 's' is busy: its job is running",
+      (select(2, commands.run "--from=earliest")))
+    assert(job:close())
+    local consumer = assert(store:consumer { group = "s", topics = { "t" } })
+    assert.matches("group 's' is busy: a job with state", (select(2, commands.run())))
+    assert(consumer:close())
+  end)
+
   it("waits for store:job, or until a signal", function()
     write(RECORDS)
     local job = assert(store:job { group = "s", topics = { "t" }, on_record = type })

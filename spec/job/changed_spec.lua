@@ -224,6 +224,19 @@ describe("a job that starts again", function()
     assert.matches("is incomplete.*recreated", warnings(script(), { from = "earliest" }))
   end)
 
+  it("does not call a rebuild incomplete after its group was renamed", function()
+    fill "a"
+    assert(drain(script()) and drain(script { group = "new" }))
+    assert.not_matches("incomplete", warnings(script { group = "new", schema = 2 }))
+    assert.same({ a = "v" }, contents "copy")
+  end)
+
+  it("needs tables for a schema", function()
+    assert.error_matches(function()
+      assert(store:job { group = "g", topics = { "t" }, schema = 1, on_record = nothing })
+    end, "schema: .*declare tables or windows")
+  end)
+
   it("does not warn if only its group was deleted", function()
     fill "a"
     assert(drain(script()) and store:delete_group "g")

@@ -318,7 +318,7 @@ describe("a script that declares its state", function()
       local kept = { sums = { keep = true } }
       fill "a=1"
       assert(drain(script { tables = kept }))
-      fails("policy", "has no on_reset", script { tables = kept, schema = 2 })
+      fails("policy", "has no on_reset to clear 'sums'", script { tables = kept, schema = 2 })
       assert(drain(script { tables = kept }, { from = "earliest" }))
       assert.matches("'sums' still has .* twice", fixture.log)
       assert(drain(script { tables = kept, schema = 3, on_reset = function() end }))
@@ -334,7 +334,7 @@ describe("a script that declares its state", function()
       end
       fill "a=1"
       assert(drain(forwarding(1)))
-      fails("policy", "has no on_reset", forwarding(2))
+      fails("policy", "has no on_reset to clear 'out'", forwarding(2))
     end)
 
     it("does not stop for a table that it no longer declares, or for dead letters", function()

@@ -60,6 +60,32 @@ describe("sediment run --standby on a cluster", function()
     assert.matches("broken.*status 1\n", second:await "^status")
   end)
 
+  it("is not implied: a fenced run exits, with advice for the command", function()
+    local directory, input, store, name = support.foreign(), real.topic_of()
+    disk.write(directory .. "s.lua", SCRIPT)
+    local first = standbys.start(directory, name, "--store", real.PATH, "--state-dir=first")
+    assert(input:append("k", "a"))
+    first:await "a: total 1"
+    assert(real.await(60, function()
+      local group = store:group(name)
+      return group and group.offsets[name] and group.offsets[name][0].offset == 1
+    end))
+    support.succeeded(scripts.sediment(directory, "run", "s.lua", name, "--store", real.PATH,
+      "--state-dir=second"))
+    assert(input:append("k", "b"))
+    assert.matches("rerun the command to take it back.*status 1\n", first:await "^status")
+  end)
+
+  it("names --state-dir, as any run does, if it cannot use the cache", function()
+    local directory, _, _, name = support.foreign(), real.topic_of()
+    disk.write(directory .. "s.lua", SCRIPT)
+    local run = scripts.sediment_command(directory, "run", "s.lua", name, "--store", real.PATH)
+    for _, cache in ipairs { "s.lua", "s.lua/cache" } do
+      local command = ("export XDG_CACHE_HOME='%s%s'; %s 2>&1"):format(directory, cache, run)
+      assert.matches("pass --state-dir DIR", scripts.shell(command), 1, true)
+    end
+  end)
+
   it("rejects a checkpoint, which the other machines lack", function()
     local directory = support.foreign()
     local script = 'return { topics = {"t"}, checkpoint = true, on_record = type }'

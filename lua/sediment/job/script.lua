@@ -202,7 +202,7 @@ local function problem_of(given)
   end
   for _, name in ipairs { "schema", "on_reset" } do
     local lacks_state = given[name] ~= nil and given.checkpoint == nil
-    if lacks_state then return name .. ": requires checkpoint = true" end
+    if lacks_state then return name .. ": requires a job with state; declare tables or windows" end
   end
   local every = given.commit_every
   if every and (every < 1 or every % 1 ~= 0) then

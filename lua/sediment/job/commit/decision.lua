@@ -26,6 +26,7 @@ local NEW_SCHEMA = "the script's schema has changed"
 ---@field has_new_schema? boolean
 ---@field obstacle? string it has missed deletions, or a topic or a checkpoint of its state is gone
 ---@field can_reset? boolean all of its output can be emptied or reset
+---@field kept_output? string the name of a table or topic that cannot
 ---@field loss? string why the log cannot rebuild the tables, such as an input that was recreated
 
 ---@param facts sediment.job.start_facts
@@ -41,7 +42,8 @@ return function(facts)
   if facts.is_new then return "start again", reason end
   if facts.keeps_state then return "continue", reason end
   if facts.lost_offsets then return "stop", reason end
-  if not facts.can_reset then return "stop", reason .. ", and it has no on_reset" end
+  local purpose = facts.kept_output and (" to clear '%s'"):format(facts.kept_output) or ""
+  if not facts.can_reset then return "stop", reason .. ", and it has no on_reset" .. purpose end
   if facts.has_new_schema or not facts.loss then return "start again", reason end
   return "stop", reason .. ", and the log cannot rebuild its tables: " .. facts.loss
 end

@@ -6,7 +6,7 @@ local sources = require "sediment.job.input.source"
 
 local must = errors.must
 
-local BUSY = "group '%s' is busy: a run with a checkpoint cannot share it with other members"
+local BUSY = "group '%s' is busy: a job with state cannot share it with other members"
 
 ---@class sediment.job.committed
 ---@field offset integer

@@ -160,8 +160,8 @@ local function gather(job, positions, is_moved, is_rewound)
   local facts = {
     has_from = run.from ~= nil, keeps_state = run.options.keep_state, is_moved = is_moved,
     is_rewound = is_rewound and is_at_start(job, positions), lost_offsets = lost_offsets(job),
-    can_reset = declared.can_reset(run),
   }
+  facts.can_reset, facts.kept_output = declared.can_reset(run)
   if facts.has_from or facts.is_rewound then return facts end
   if is_moved then run.notify(MOVED) end
   if not (facts.lost_offsets or next(job.commits)) then

@@ -17,6 +17,7 @@ local must = errors.must
 
 local ABANDONED = "warning: the job no longer opens topic '%s', which has some of its state; " ..
   "that state is not used, and lacks the records from now on"
+local BUSY = "group '%s' is busy: its job is running; stop that run first"
 local NO_STATE = "checkpoint = false: `state` is not saved, so it cannot be written; " ..
   "keep the value in a table of store:kv"
 
@@ -56,7 +57,9 @@ end
 function TableJob:lock()
   local options = self.run.options
   if self.run.is_cluster then return end
-  self.file = options.locks.file or must(core.checkpoint_open(options.store, options.group))
+  self.file = options.locks.file
+    or errors.unless("busy", core.checkpoint_open, options.store, options.group)
+    or errors.fail("busy", BUSY, options.group)
   options.locks.file = self.file
 end
 

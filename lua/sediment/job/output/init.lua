@@ -109,9 +109,10 @@ end
 function Output:check_state_topics(past)
   local marks, reason = self.state_topics:check(past)
   if not reason then return marks end
-  local action = decide { obstacle = reason, can_reset = declared.can_reset(self.run) }
+  local can_reset, kept_output = declared.can_reset(self.run)
+  local action, why = decide { obstacle = reason, can_reset = can_reset, kept_output = kept_output }
   if action == "stop" and self.run.checkpoint then stop.with_remedy(reason, RESTORE_STORE) end
-  if action == "stop" then stop.with_tables(reason .. ", and it has no on_reset") end
+  if action == "stop" then stop.with_tables(assert(why)) end
   return errors.fail("resync", reason)
 end
 

@@ -15,6 +15,7 @@ local snapshots = {}
 snapshots.cluster_of = setmetatable({}, { __mode = "k" })
 
 local NAME_MAX = 249
+local ELSEWHERE = "; pass state_dir to sediment.open, or set XDG_CACHE_HOME"
 
 -- ------------------------------------------------------------------------------------------------------------------------------- places
 
@@ -30,7 +31,7 @@ local function usual_dir(readonly)
   local cache, home = os.getenv "XDG_CACHE_HOME", os.getenv "HOME"
   if not (cache and cache:find "^/") then cache = home and home:find "^/" and home .. "/.cache" end
   if not cache then
-    return nil, "snapshot: no directory for snapshots; pass state_dir to sediment.open, or set XDG_CACHE_HOME", "unsupported"
+    return nil, "snapshot: no directory for snapshots" .. ELSEWHERE, "unsupported"
   end
   if readonly then return cache .. "/sediment" end
   local made, message, code = core.make_folder(cache)
@@ -48,6 +49,8 @@ local function state_store(store)
   if not (life.state or life.closed) and dir then life.state, message, code = open_dir(dir, life.readonly, mode, life.clock) end
   tasks.end_open(life)
   if life.closed then return closed() end
+  local is_unusable = code == "io" or code == "readonly"
+  if is_unusable and not life.state_dir then message = message .. ELSEWHERE end
   return life.state, message, code
 end
 snapshots.state_store = state_store
