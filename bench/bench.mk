@@ -51,7 +51,7 @@ bench:  ## run the local benchmarks, against the machine's limits and other stor
 	@$(MAKE) bench-transactions
 	@$(MAKE) bench-jobs
 	@$(MAKE) bench-queue
-	@LUA54='$(LUA54)' LUAJIT='$(LUAJIT)' bench/produce.sh
+	@LUA54='$(LUA54)' LUAJIT='$(LUAJIT)' bench/produce.sh $(COUNT)
 	@$(MAKE) bench-reads
 	@$(MAKE) bench-wakeups
 	@$(MAKE) bench-nginx
@@ -100,7 +100,7 @@ bench-ratios:  ## check the cost of features and sizes, and compare with earlier
 	@for commit in $(call commit_of,0.2.0 0.3.0 0.4.0); do \
 	  tree=$$(sh tools/build-commit.sh $$commit '$(CFLAGS)') || exit 1; set -- "$$@" "$$tree"; done; \
 	for lua in '$(LUAJIT)' '$(LUA54)'; do \
-	  "$$lua" bench/ratios/init.lua "$$@" '$(ONLY)' || exit 1; done
+	  "$$lua" bench/ratios/init.lua "$$@" '$(ONLY)' $(ROUNDS) || exit 1; done
 
 .PHONY: bench-tables
 bench-tables:  ## compare state tables with LMDB and ngx.shared.DICT (KEYS=1000000)
@@ -135,7 +135,7 @@ bench-transactions:  ## compare transactions with SQLite and LMDB
 	@$(MAKE) $(PARALLEL) built
 	@mkdir -p build/bench/data
 	@eval "$$(sh tools/env.sh '$(LUAJIT)')"; LUA_PATH="$${LUA_PATH%;;};bench/?.lua;;" '$(LUAJIT)' bench/tables/transactions.lua
-	@eval "$$(sh tools/env.sh '$(LUAJIT)')"; '$(LUAJIT)' bench/jobs.lua
+	@eval "$$(sh tools/env.sh '$(LUAJIT)')"; '$(LUAJIT)' bench/jobs.lua $(COUNT)
 
 .PHONY: bench-jobs
 bench-jobs:  ## compare jobs that keep their state in tables or windows with release 0.3.0
@@ -144,14 +144,14 @@ bench-jobs:  ## compare jobs that keep their state in tables or windows with rel
 	@mkdir -p build/bench/data
 	@release=$$(sh tools/build-commit.sh $(call commit_of,0.3.0) '$(CFLAGS)') && \
 	  eval "$$(sh tools/env.sh '$(LUAJIT)')" && \
-	  '$(LUAJIT)' bench/job_state.lua "$$release"
+	  '$(LUAJIT)' bench/job_state.lua "$$release" $(ROUNDS)
 
 .PHONY: bench-queue
 bench-queue:  ## compare the work queue with SQLite, and with Redis and beanstalkd if installed
 	@sh tools/install-deps.sh bench
 	@$(MAKE) $(PARALLEL) built
 	@mkdir -p build/bench/data
-	@eval "$$(sh tools/env.sh '$(LUAJIT)')"; LUA_PATH="$${LUA_PATH%;;};bench/?.lua;;" OTHER_LUA='$(LUA54)' '$(LUAJIT)' bench/queue/init.lua
+	@eval "$$(sh tools/env.sh '$(LUAJIT)')"; LUA_PATH="$${LUA_PATH%;;};bench/?.lua;;" OTHER_LUA='$(LUA54)' '$(LUAJIT)' bench/queue/init.lua $(ROUNDS)
 
 .PHONY: bench-wakeups
 bench-wakeups:  ## compare idle wake-ups, tailing delay and appends with release 0.2.0
@@ -160,7 +160,7 @@ bench-wakeups:  ## compare idle wake-ups, tailing delay and appends with release
 	@release=$$(sh tools/build-commit.sh $(call commit_of,0.2.0) '$(CFLAGS)') && \
 	  eval "$$(sh tools/env.sh '$(LUAJIT)')" && \
 	  LUA_PATH="spec/?.lua;spec/support/?.lua;$$LUA_PATH" '$(LUAJIT)' bench/wakeups/init.lua "$$release"
-	@$(MAKE) bench-compare BASE=$(call commit_of,0.2.0) ROUNDS=7
+	@$(MAKE) bench-compare BASE=$(call commit_of,0.2.0) ROUNDS=$(or $(ROUNDS),7)
 
 .PHONY: bench-changelogs
 bench-changelogs:  ## compare the decoders and Debezium's events with lua-cjson
@@ -168,7 +168,7 @@ bench-changelogs:  ## compare the decoders and Debezium's events with lua-cjson
 	@$(MAKE) $(PARALLEL) built
 	@for script in bench/decoders.lua $(wildcard bench/changelogs.lua); do \
 	  for lua in '$(LUA54)' '$(LUAJIT)'; do (eval "$$(sh tools/env.sh "$$lua")"; \
-	    LUA_PATH="spec/?.lua;spec/support/?.lua;$$LUA_PATH" "$$lua" $$script) || exit 1; done; done
+	    LUA_PATH="spec/?.lua;spec/support/?.lua;$$LUA_PATH" "$$lua" $$script $(COUNT)) || exit 1; done; done
 
 .PHONY: bench-tiering
 bench-tiering:  ## move data through a failing S3 server, and compare scans with curl (MB=5120)
@@ -183,13 +183,13 @@ bench-nginx:  ## compare ways to log requests in nginx (SECONDS=1 per round)
 	@sh tools/install-deps.sh bench
 	@$(MAKE) $(PARALLEL) built
 	@mkdir -p build/bench/data
-	@eval "$$(sh tools/env.sh '$(LUA)')"; LUA_PATH="bench/?.lua;spec/?.lua;spec/support/?.lua;$$LUA_PATH" '$(LUA)' bench/nginx.lua $(SECONDS)
+	@eval "$$(sh tools/env.sh '$(LUA)')"; LUA_PATH="bench/?.lua;spec/?.lua;spec/support/?.lua;$$LUA_PATH" '$(LUA)' bench/nginx.lua $(or $(SECONDS),1) $(ROUNDS)
 
 .PHONY: bench-openresty
 bench-openresty:  ## compare background work on NGINX=path with the system's nginx
 	@sh tools/install-deps.sh
 	@$(MAKE) $(PARALLEL) built
-	@eval "$$(sh tools/env.sh '$(LUA)')"; LUA_PATH="spec/?.lua;spec/support/?.lua;$$LUA_PATH" '$(LUA)' bench/nginx_builds.lua
+	@eval "$$(sh tools/env.sh '$(LUA)')"; LUA_PATH="spec/?.lua;spec/support/?.lua;$$LUA_PATH" '$(LUA)' bench/nginx_builds.lua $(ROUNDS)
 
 .PHONY: bench-kafka
 bench-kafka:  ## compare appends to and reads from a broker with kcat (COUNT=1000000 ROUNDS=3)

@@ -37,10 +37,10 @@ run changelogs
 run kafka N=1 LUA=lua5.4 DISTURBANCES=killed_leader
 run bench ARGS=W2 KEYS=1000 COUNT=10000 ROUNDS=1
 run bench-scale ARGS=keys=1000
-run bench-changelogs
+run bench-changelogs COUNT=2000
 run bench-tiering MB=64
 run bench-kafka COUNT=10000 ROUNDS=1
-run bench-openresty ${OPENRESTY:+"NGINX=$OPENRESTY"}
+run bench-openresty ROUNDS=1 ${OPENRESTY:+"NGINX=$OPENRESTY"}
 
 echo "$passed passed, $failed failed"
 [ $failed -eq 0 ] && [ $passed -gt 0 ]

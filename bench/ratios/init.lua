@@ -1,9 +1,9 @@
 -- The ratios of CPU time that a release must keep: between features, between sizes, and against
 -- earlier releases. Each figure is the median of five rounds, in which the two sides alternate.
---     lua bench/ratios/init.lua BUILT_0.2.0 BUILT_0.3.0 BUILT_0.4.0 [PATTERN]
+--     lua bench/ratios/init.lua BUILT_0.2.0 BUILT_0.3.0 BUILT_0.4.0 [PATTERN [ROUNDS]]
 local lua, only, has_jit = arg[-1], arg[4] or "", rawget(_G, "jit") ~= nil
 
-local ROUNDS, DIRECTORY = 5, "build/bench/data/ratios"
+local ROUNDS, DIRECTORY = tonumber(arg[5]) or 5, "build/bench/data/ratios"
 local TREES = { [""] = ".", ["0.2"] = arg[1], ["0.3"] = arg[2], ["0.4"] = arg[3] }
 
 ---@type { [1]: string, [2]: string, [3]: string, [4]: number }[] label, workload, baseline, limit
