@@ -36,6 +36,7 @@ local TABLE = {
     { "start again", obstacle = MISSED, is_new = true },
     { "stop", obstacle = MISSED },
     { "stop", obstacle = DELETED, can_reset = true, loss = RETENTION },
+    { "stop", obstacle = DELETED, can_reset = true, loss = RETENTION, is_moved = true },
   },
   { "Lost offsets, or an input that it had read was recreated", "Stop",
     { "stop", lost_offsets = "gone", can_reset = true },

@@ -78,6 +78,22 @@ describe("a script that declares its state", function()
     }, reached)
   end)
 
+  it("closes a shorter window before a longer one, whatever their names", function()
+    local function add_up(key, n, _, _, db) assert(db.sums:incr(key, n, { init = 0 })) end
+    local function copy(key, _, _, _, db) assert(db.sums:put("copy", (db.sums:get(key)))) end
+    visit(100, 950, 1000)
+    assert(drain(script {
+      windows = {
+        long = { size_ms = "1s", on_close = copy }, short = { size_ms = 100, on_close = add_up },
+      },
+      on_record = function(r, db)
+        db.long:add(r.key, r, count)
+        db.short:add(r.key, r, count)
+      end,
+    }))
+    assert.same({ a = "2", copy = "2" }, contents "sums")
+  end)
+
   it("resumes where the same job with init has stopped, and the reverse", function()
     local sums
     local old = fixture.script {
@@ -185,6 +201,18 @@ describe("a script that declares its state", function()
       assert(drain(all, { from = "latest" }))
       assert.same({ { a = "10" }, { a = "10" }, { a = "1", b = "1" } },
         { contents "sums", contents "rates", contents "t" })
+    end)
+
+    it("keeps an input that is not the first of its topics", function()
+      local both = script { topics = { "t", "u" }, tables = { u = {} } }
+      function both.on_record(r, db)
+        if r.topic == "t" then assert(db.u:put(r.key, r.value)) end
+      end
+      assert(store:kv("u"):put("b", "2"))
+      fill "a=1"
+      assert(drain(both))
+      assert(drain(both, { from = "latest" }))
+      assert.same({ a = "1", b = "2" }, contents "u")
     end)
 
     it("empties a table whose values do not fit its new format", function()

@@ -57,6 +57,12 @@ describe("the CSV reader", function()
     assert.equal('1:"a|b 2:c|d 3:e|f"', read('"a,b\nc,d\ne,f"\n', options))
   end)
 
+  it("does not take a quote for a stray one if a later chunk closes it", function()
+    local chunks = { 'a\t"b\n', 'c"\n' }
+    local file = { read = function() return table.remove(chunks, 1) end }
+    assert.equal("1:a|b\nc", read(file, { delimiter = "\t", stray_quotes = true }))
+  end)
+
   it("reports malformed input", function()
     assert.equal("line 2: field 2 has no closing quote", read 'a,b\n1,"2\n')
     assert.equal("line 1: field 1 has text after its closing quote", read '"a"b')

@@ -1,5 +1,6 @@
 -- A queue with `latest = true`.
 local fixture = require "queue.fixture"
+local running_keys = require "sediment.queue.take.running_keys"
 local support = require "support"
 
 local counts, drain, listed = fixture.counts, fixture.drain, fixture.listed
@@ -24,6 +25,26 @@ describe("a queue with latest", function()
     assert(kv:delete "b")
     assert.equal("a2:ready c1:ready", listed(queue))
     assert.same({ "a2 c1", "" }, { drain(queue, 10), counts(queue) })
+  end)
+
+  it("lets a record supersede one with the same value", function()
+    put "a1"
+    put("a1", { delay = 5000 })
+    assert.equal("", drain(queue))
+    pass(5000)
+    assert.same({ "a1", "" }, { drain(queue), counts(queue) })
+  end)
+
+  it("does not lease a record whose key is written during the take", function()
+    local has, other = running_keys.has, assert(support.open(fixture.path):kv "t")
+    finally(function() running_keys.has = has end)
+    function running_keys.has(...)
+      running_keys.has = has
+      assert(other:put("a", "a2"))
+      return has(...)
+    end
+    put "a1"
+    assert.equal("a2", drain(queue))
   end)
 
   it("moves and cancels a delayed task, and keeps few of its copies", function()

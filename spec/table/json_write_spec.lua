@@ -49,6 +49,17 @@ describe("the JSON encoder", function()
     end
   end)
 
+  it("writes all items of an array that was not filled in order", function()
+    assert.equal("[1,2]", encode { [2] = 2, [1] = 1 })
+    assert.equal("[1,2,3,4]", encode { [4] = 4, [2] = 2, [3] = 3, [1] = 1 })
+  end)
+
+  it("writes an object if a number key is no position", function()
+    for _, key in ipairs { -1, 0, 0.5, 1.5 } do
+      assert.equal(('{"%s":true}'):format(key), encode { [key] = true })
+    end
+  end)
+
   it("allows 1000 levels", function()
     local value = {}
     for _ = 2, 1000 do value = { a = value } end

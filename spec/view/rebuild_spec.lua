@@ -159,6 +159,31 @@ describe("the scan of a key's many readers", function()
     assert(is_overtaken, "the record has waited for the scan")
     for key, rate in view:pairs() do assert(rate == (key == "new" and "0" or "3"), key) end
   end)
+
+  it("also runs again if the job is interrupted after that change", function()
+    fill()
+    put("rates", { EUR = 1, USD = 1 })
+    put("rows", { marker = 0 })
+    local script = fixture.script({ v = {
+      from = "rows", with = { "rates" },
+      map = function(n, view) return view:get("rates", n == 0 and "USD" or "EUR") end,
+    } }, 1)
+    assert(fixture.drain(script))
+    local view, has_changed = assert(store:kv "v"), false
+    after_commits(function()
+      if view:get "marker" == "3" then error("interrupted", 0) end
+      if has_changed or view:get(key_of(200)) == "1" then return end
+      has_changed = true
+      put("rates", { EUR = 3 })
+      put("rates", { USD = 3 }) -- The marker shows when the job has committed both records.
+    end)
+    put("rates", { EUR = 2 })
+    assert.matches("interrupted", (select(2, fixture.drain(script))))
+    assert.equal("2", (view:get(key_of(200))))
+    size_limits.TABLE_JOB, Output.transact = TABLE_JOB, transact
+    assert(fixture.drain(script))
+    for key, rate in view:pairs() do assert(rate == "3", key) end
+  end)
 end)
 
 describe("watchers and queues", function()
