@@ -35,3 +35,12 @@ aborted 5 11 13
 END
 printf 'sediment-tier 1\ntier 1 2\nrole 2 -4\ntopic OFGJj8kORiyjnRvrMRLhQg t 1 -5 0\n' \
     > spec/fuzz/corpus/manifest/tier
+# csv.lua and tuple.lua describe these inputs.
+mkdir -p spec/fuzz/corpus/csv spec/fuzz/corpus/tuple
+printf '\0\0\0a,,"b,""c"""\r\n\r\n"x\r\ny", z |,\r5" disk,""\n""' > spec/fuzz/corpus/csv/quotes
+printf '\61\30\2"a" b\t"c\t""d"""\r\n"e\tf|\n"g" \t"h""\n' > spec/fuzz/corpus/csv/stray
+printf '\22\0\1\357\273\277sep=;\r\na; b\n1,5;"\303\251|"\n' > spec/fuzz/corpus/csv/declared
+printf 'n-12.5\nn-3\nn0\nn1e-7\nd@\11!\373\ni12345678\nn1e300' > spec/fuzz/corpus/tuple/numbers
+printf 's\nsa\nsa|n2\nsa\0\1|s"\\\ns9007199254740993' > spec/fuzz/corpus/tuple/strings
+printf '["a\\u0000", -1.5e3, 18446744073709551616]' > spec/fuzz/corpus/tuple/json
+printf 'a\1\1\0\1p50112\0\1n498874~\0\1o\0' > spec/fuzz/corpus/tuple/stored

@@ -1,29 +1,7 @@
-/* The schema compilers and decoders of sediment.serde, and the reader of a table's JSON values.
-** spec/fuzz/serde.lua has the checks. The program runs in the project's root directory. */
-#include <lauxlib.h>
-#include <lualib.h>
-#include <stdio.h>
-
-#include "fuzz/fuzz.h"
-
-int luaopen_sediment_core(lua_State *L);
-
-static void must_succeed(lua_State *L, int status) {
-  if (status != LUA_OK) fprintf(stderr, "%s\n", luaL_tolstring(L, -1, NULL));
-  MUST(status == LUA_OK);
-}
+/* The schema compilers and decoders of sediment.serde, and the reader of a table's JSON values. */
+#include "fuzz/script.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
-  static lua_State *L;
-  if (!L) {
-    L = luaL_newstate();
-    luaL_openlibs(L);
-    luaL_requiref(L, "sediment.core", luaopen_sediment_core, 0);
-    lua_settop(L, 0);
-    must_succeed(L, luaL_dofile(L, "spec/fuzz/serde.lua"));
-  }
-  lua_pushvalue(L, 1);
-  lua_pushlstring(L, (const char *)data, size);
-  must_succeed(L, lua_pcall(L, 1, 0, 0));
+  fuzz_run_script("spec/fuzz/serde.lua", data, size);
   return 0;
 }

@@ -1,0 +1,7 @@
+/* The CSV reader, and the JSON objects that are written from its rows. */
+#include "fuzz/script.h"
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
+  fuzz_run_script("spec/fuzz/csv.lua", data, size);
+  return 0;
+}
