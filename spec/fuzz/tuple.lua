@@ -58,6 +58,12 @@ local function check_tuple(parts, previous)
   check_order(parts, previous)
 end
 
+-- Unrelated parts rarely share a prefix, which is where the order is most likely to be wrong.
+local function neighbors(part)
+  if type(part) == "string" then return { part .. "\0", part .. "\1", part:sub(1, -2) } end
+  return { math.floor(part), part - 0.5, part + 1, part / 10, part * (1 - 2 ^ -53), -part }
+end
+
 ---@param input string
 return function(input)
   -- Another producer can write any key.
@@ -72,6 +78,7 @@ return function(input)
     local parts = {}
     for kind, text in line:gmatch "(.)([^|]*)|?" do parts[#parts + 1] = part_of(kind, text) end
     check_tuple(parts, previous)
+    for _, near in ipairs(neighbors(parts[1])) do check_tuple({ near }, parts) end
     previous = parts
   end
 end
