@@ -12,6 +12,7 @@ local rebuild = require "sediment.job.commit.rebuild"
 local resume = require "sediment.job.commit.resume"
 local script_edits = require "sediment.job.commit.script_edits"
 local waits = require "sediment.local.waits"
+local transient = require "sediment.base.transient"
 
 local must = errors.must
 
@@ -59,7 +60,7 @@ function TableJob:lock()
   if self.run.is_cluster then return end
   self.file = options.locks.file
     or errors.unless("busy", core.checkpoint_open, options.store, options.group)
-    or errors.fail("busy", BUSY, options.group)
+    or errors.fail("busy", transient.note(BUSY:format(options.group)))
   options.locks.file = self.file
 end
 
