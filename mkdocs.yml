@@ -24,7 +24,7 @@ theme:
 extra_css: [manual.css]
 extra:
   generator: false
-  polyfills: [search/worker.js]
+  polyfills: [search/worker.js, search-options.js]
 markdown_extensions:
   - pymdownx.highlight
   - pymdownx.superfences

@@ -10,8 +10,8 @@ if grep -rE '<(script|link|img)[^>]*"(https?:)?//' --include='*.html' build/site
     fail 'a page loads a file from the network'
 fi
 page=$(sh tools/chromium.sh --virtual-time-budget=20000 --dump-dom \
-    "file://$PWD/build/site/api/view.html?q=standby")
+    "file://$PWD/build/site/api/view.html?q=--standby")
 case $page in
 *'/site/job-reference.html'*'<mark>standby</mark>'*) ;;
-*) fail 'the search does not find "standby"' ;;
+*) fail 'the search does not find --standby' ;;
 esac

@@ -44,5 +44,5 @@ def on_files(files, config):
         path = targets.pop()
         if uri_of(path) in files.src_uris:
             continue
-        text = NOT_SEARCHED + relink(path, targets) if path.endswith(".md") else listing(path)
+        text = relink(path, targets) if path.endswith(".md") else listing(path)
         files.append(File.generated(config, uri_of(path), content=text))
