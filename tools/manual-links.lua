@@ -19,8 +19,8 @@ for page in pairs(is_installed) do
     local source = assert(io.open(page, "rb"))
     local text = source:read("*a"):gsub("%[([^%[%]]*)%]%(([%w_./-]+)#?[%w_-]*%)", function(name, to)
       local path = resolve(page, to)
-      local file = not is_installed[path] and io.open(path) -- Code can look like a link.
-      return file and file:close() and ("%s (`%s` in the source)"):format(name, path)
+      if is_installed[path] or not to:find "[./]" then return nil end -- Code can look like a link.
+      return ("%s (`%s` in the source)"):format(name, path)
     end)
     source:close()
     local copy = assert(io.open(arg[1] .. "/" .. page, "wb"))

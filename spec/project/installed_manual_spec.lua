@@ -36,11 +36,14 @@ it("a rock's manual has no dead link", function()
   check_links(directory)
 end)
 
-it("the installed manual has no dead link", function()
+it("the installed manual has no dead link, even from a package's source without tests", function()
   local prefix, quote = scripts.directory(), scripts.quote
   finally(function() scripts.remove(prefix) end)
+  local copy = "mkdir %s && cp -R LICENSE Makefile *.md csrc docs examples lua tools %s"
+  local source = quote(prefix .. "/source")
+  scripts.shell(copy:format(source, source))
   local make = "MAKEFLAGS= make -s -C %s install-manual DESTDIR= PREFIX=%s 2>&1 && echo done"
-  assert.matches("done\n$", scripts.shell(make:format(quote(scripts.root), quote(prefix))))
-  check_links(prefix)
+  assert.matches("done\n$", scripts.shell(make:format(source, quote(prefix))))
+  check_links(prefix .. "/share")
   assert.truthy(disk.exists(prefix .. "/share/doc/sediment/examples/nginx/login.lua"))
 end)
