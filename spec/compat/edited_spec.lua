@@ -49,10 +49,10 @@ describe("the records of jobs", function()
   end)
   after_each(support.cleanup)
 
-  describe("in edited-5", function()
+  local function cases(archive)
     before_each(function()
-      local extract = "tar --warning=no-timestamp -xzf spec/compat/data/edited-5.tar.gz -C '%s'"
-      assert.equal(0, disk.run(extract:format(directory)))
+      local extract = "tar --warning=no-timestamp -xzf spec/compat/data/%s -C '%s'"
+      assert.equal(0, disk.run(extract:format(archive, directory)))
     end)
 
     it("say whether the log can rebuild their tables", function()
@@ -77,7 +77,11 @@ describe("the records of jobs", function()
       assert.matches("cannot rebuild its tables", after_loss(tree, "hooks"))
       assert.matches("starting again", after_loss(tree, "plain"))
     end))
-  end)
+  end
+
+  for _, archive in ipairs(disk.list("spec/compat/data", "edited-")) do
+    describe("in " .. archive, function() cases(archive) end)
+  end
 
   it("that release 0.6.0 has written cause no warning, but show --from", with_release(function(tree)
     local write = "eval \"$(sh '%s/tools/env.sh' %s)\"; %s spec/compat/write_edited.lua '%s'"

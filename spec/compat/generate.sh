@@ -60,3 +60,5 @@ done
 [ ! -e "$checkout/lua/sediment/job/commit/rebuild.lua" ] ||
     generate "edited-$version" write_edited closed
 [ ! -d "$checkout/lua/sediment/job/view" ] || generate "views-$version" write_views closed
+[ ! -e "$checkout/lua/sediment/job/window/mirrors.lua" ] ||
+    generate "mirrored-$version" write_mirrored closed

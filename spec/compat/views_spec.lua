@@ -45,11 +45,11 @@ local function finish(name)
   return table.concat(logged(function() assert(job:wait() and job:close()) end), "\n")
 end
 
-describe("the views in views-5", function()
+local function cases(archive)
   before_each(function()
     directory = support.foreign()
-    local extract = "tar --warning=no-timestamp -xzSf spec/compat/data/views-5.tar.gz -C '%s'"
-    assert.equal(0, disk.run(extract:format(directory)))
+    local extract = "tar --warning=no-timestamp -xzSf spec/compat/data/%s -C '%s'"
+    assert.equal(0, disk.run(extract:format(archive, directory)))
     store = support.open(directory .. "store")
   end)
   after_each(support.cleanup)
@@ -108,4 +108,8 @@ describe("the views in views-5", function()
     assert.same({ 0, {} }, { job:stats().failing_rows, job:stats().warnings })
     assert(job:close())
   end)
-end)
+end
+
+for _, archive in ipairs(disk.list("spec/compat/data", "views-")) do
+  describe("the views in " .. archive, function() cases(archive) end)
+end
