@@ -87,18 +87,21 @@ choose_suite() {                          # choose_suite GROUP/DIRECTORY/NAME
     # These have large inputs or many histories; smaller specs cover the same features.
     */interop/kafka_scripts_spec | */table/ordered_model_spec | */table/shared_build_spec | \
         */log/oversize_spec | */log/many_segments_spec | */command/memory_spec | \
+        */rules/model_spec | */table/partitions_spec | lua5.4/dict/direct_spec | \
         */lifecycle/lifecycle_spec | */lifecycle/mixed_spec | */lifecycle/views_spec) suite=full ;;
     # These start many processes or wait for servers, and would take the suite past five minutes.
     */compat/* | */deployment/* | */s3/* | */project/docs_examples_spec | */mirror/configs_spec | \
         */nginx/wait_spec | */nginx/*timers_spec | */nginx/examples_spec | */queue/losses_spec | \
         */tiering/nonblocking_spec | */command/overdue_spec | */command/job_replay_spec | \
         */table/reclaim_crash_spec | */table/expiry_resources_spec | */project/lint_spec | \
-        */nginx/view_spec) suite=full ;;
+        */nginx/view_spec | */project/docs_recipes_spec | */project/docs_tasks_spec | \
+        */command/copy_spec | */command/produce_formats_spec | */command/missed_deletions_spec | \
+        */changelog/produce_spec | */interop/import_spec | */api/loading_spec) suite=full ;;
     lua5.4/*) suite=quick ;;
     # The quick suite repeats on LuaJIT only what has FFI paths or other code of its own there.
     luajit/*model_spec) suite=full ;;
     luajit/view/*) suite=quick ;;         # Its numbers differ, and end up in keys and sums.
-    luajit/api/contract_spec | luajit/api/methods_spec | luajit/api/arguments_spec | \
+    luajit/api/methods_spec | luajit/api/arguments_spec | \
         luajit/consumer/consumer_spec | luajit/consumer/reuse_spec | luajit/dict/* | \
         luajit/log/compiled_spec | luajit/log/append_async_spec | luajit/transaction/* | \
         luajit/table/table_spec | luajit/table/direct_spec | luajit/table/shared_spec | \
