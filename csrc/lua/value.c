@@ -89,11 +89,12 @@ static int encode_others(lua_State *L, int table, sdm_buf *out, int depth, int64
 
 int sdml_encode_table_type(lua_State *L, int index, sdm_buf *out) {
   if (!lua_getmetatable(L, index)) return sdm_saved_put(out, SDM_SAVED_TABLE);
-  bool array = is_cjson_constant(L, lua_gettop(L), SDM_SAVED_ARRAY_MT);
-  bool known = array || is_cjson_constant(L, lua_gettop(L), SDM_SAVED_EMPTY_ARRAY_MT);
+  int meta = lua_gettop(L);
   lua_pushliteral(L, "marks_array"); /* see serde/json/marks.lua */
   lua_rawget(L, -2);
-  bool is_plain = lua_toboolean(L, -1);
+  bool is_plain = lua_toboolean(L, -1); /* The search for a missing cjson is slow. */
+  bool array = !is_plain && is_cjson_constant(L, meta, SDM_SAVED_ARRAY_MT);
+  bool known = is_plain || array || is_cjson_constant(L, meta, SDM_SAVED_EMPTY_ARRAY_MT);
   lua_pop(L, 2);
   if (is_plain) return sdm_saved_put(out, SDM_SAVED_TABLE);
   return known ? sdm_saved_put(out, array ? SDM_SAVED_ARRAY_MT : SDM_SAVED_EMPTY_ARRAY_MT) : refuse_value("a table with a metatable");

@@ -33,6 +33,7 @@ describe("without lua-cjson,", function()
           opened:close()
         end
         local t = assert(store[method](store, "t", { format = "json" }))
+        print(pcall(t.put, t, "holes", { 1, nil, 3 }), (raw:get "holes"))
         for _, value in ipairs { 0 / 0, math.huge, print, io.stdout, sediment.null } do
           print(pcall(t.put, t, "k", { value }), (raw:get "k"))
         end
@@ -42,6 +43,21 @@ describe("without lua-cjson,", function()
     assert.matches('^true\t%[null,%[%],{},"a/b",1.50,', output)
     assert.matches("false\t1\ntrue\t%[null%]\n$", output)
     assert.equal(run(program), output)
+    for _, substitute in ipairs { "{}", 'require "cjson.safe"' } do
+      assert.equal(output, run(("package.loaded.cjson = %s\n"):format(substitute) .. program))
+    end
+  end)
+
+  it("saving an array does not search for it", function()
+    assert.equal("0\n", run(WITHOUT_CJSON .. [[
+      local store, searches = assert(require("sediment").open "store"), 0
+      assert(store:kv("t"):put("k", "v"))
+      local array = setmetatable({}, require("sediment.serde.json.marks").array_meta)
+      local t = assert(store:table("t", { snapshot = true, decode = function() return array end }))
+      local function count() searches = searches + 1 end
+      require = count
+      assert(t:snapshot())
+      print(searches)]]))
   end)
 
   it("a view is built, and no module takes the library's name", function()

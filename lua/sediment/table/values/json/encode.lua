@@ -36,7 +36,9 @@ end
 
 -- Rejects what JSON cannot hold, except for lua-cjson's own constants, such as empty_array.
 local function encode_other(e, value)
-  if e.settings.cjson then return e.settings.cjson.encode(value) end
+  if value == nil then return "null" end -- a hole in an array
+  local text = e.settings.cjson and e.settings.cjson.encode(value)
+  if text then return text end
   local problem = type(value) == "number" and "must not be NaN or Inf" or "type not supported"
   error(("Cannot serialise %s: %s"):format(type(value), problem), 0)
 end

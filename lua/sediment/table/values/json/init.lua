@@ -35,7 +35,8 @@ local function unguarded(step)
 end
 
 local function new_settings(module, is_strict, warn)
-  local cjson = module and module.new() -- The program's settings must not change what is stored.
+  -- The program's settings must not change what is stored.
+  local cjson = module and module.new and module.new()
   if cjson and cjson.decode_array_with_array_mt then cjson.decode_array_with_array_mt(true) end
   return { cjson = cjson, is_strict = is_strict, warn = warn or ignore, rounded = {} }
 end
