@@ -118,10 +118,10 @@ sweeps: flips  ## run flips, then fail every system call and allocation once
 kill_lua = eval "$$(sh tools/env.sh '$(LUA)')"; \
   '$(LUA)' spec/kills/$(1).lua $(or $(LUA_KILLS),$(2)) $(SEED)
 kills:  ## kill and stop processes that share a store (SECONDS=60 or KILLS=n, SEED=1)
-	@$(CHECK_NUMBERS) KILLS '$(KILLS)' LUA_KILLS '$(LUA_KILLS)'
+	@$(CHECK_NUMBERS) KILLS '$(KILLS)' LUA_KILLS '$(LUA_KILLS)' EVERY '$(EVERY)'
 	@sh tools/install-deps.sh kills
 	@$(MAKE) $(PARALLEL) $(O)/kills $(O)/table_steps built
-	@$(O)/table_steps || [ $$? = 77 ]
+	@$(O)/table_steps $(SAMPLE) || [ $$? = 77 ]
 	@$(call kill_lua,tables,300)
 	@$(call kill_lua,counters,300)
 	@$(call kill_lua,mirrors,500)

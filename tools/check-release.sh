@@ -27,7 +27,7 @@ run tiering
 run deployment
 run torture HISTORIES=1 SECONDS=5
 run sweeps SEEDS=1 EVERY=199
-run kills LUA_KILLS=40 SECONDS=5
+run kills EVERY=199 LUA_KILLS=40 SECONDS=5
 run lifecycle SECONDS=5
 run nginx SECONDS=10
 run fuzz SECONDS=15
