@@ -93,6 +93,7 @@ for _, word in ipairs(arg[1] and arg or { "topics", "partitions", "segments", "g
   local dimension, given = word:match "^(%l*)=?(%d*)$"
   assert(USUAL[dimension], "a dimension is topics, partitions, segments, groups or keys")
   local usual = tonumber(given) or USUAL[dimension]
+  assert(usual >= BASE[dimension], ("%s must be at least %d"):format(dimension, BASE[dimension]))
   print(("\n%-40s %-6s %17s %6s %13s %6s"):format(
     ("%s: %d and %d"):format(dimension, usual, 10 * usual), "job", "CPU ms", "growth", "peak MB",
     "growth"))

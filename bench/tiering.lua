@@ -5,6 +5,7 @@ local sediment = require "sediment"
 
 local MB, VALUE_BYTES, ROUNDS, KILLS = 1024 * 1024, 1024, 5, 3
 local megabytes = tonumber(arg[1]) or 5120
+assert(megabytes >= 512, "MB must be at least 512, or all segments would remain local")
 local count = math.floor(megabytes * MB / VALUE_BYTES)
 local path = assert(os.getenv "S3_SERVER", "run make bench-tiering") .. "/store"
 

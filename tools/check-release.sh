@@ -36,9 +36,9 @@ run decoders N=3
 run changelogs
 run kafka N=1 LUA=lua5.4 DISTURBANCES=killed_leader
 run bench ARGS=W2 KEYS=1000 COUNT=10000 ROUNDS=1
-run bench-scale ARGS=keys=1000
+run bench-scale ARGS=keys=20000
 run bench-changelogs COUNT=2000
-run bench-tiering MB=64
+run bench-tiering MB=512
 run bench-kafka COUNT=10000 ROUNDS=1
 run bench-openresty ROUNDS=1 ${OPENRESTY:+"NGINX=$OPENRESTY"}
 
