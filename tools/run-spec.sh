@@ -17,6 +17,8 @@ export LUA_INIT="${SPEC_LUA_INIT:-}"           # See precompile.lua.
 # The specs' servers are on loopback, and the user's AWS settings must not apply to them.
 export no_proxy="*" AWS_CONFIG_FILE=/dev/null AWS_SHARED_CREDENTIALS_FILE=/dev/null
 unset AWS_REGION AWS_DEFAULT_REGION AWS_S3_ADDRESSING_STYLE
+# Some specs exhaust their memory on purpose, for which the sanitizer would abort.
+export ASAN_OPTIONS="allocator_may_return_null=1:${ASAN_OPTIONS:-}"
 set -- ${TEST_FAIL_FAST:+--no-keep-going} --output=plainTerminal "$@" "$file"
 
 # Debian installs busted as a Lua script, LuaRocks as a shell wrapper. A sanitizer must be linked
