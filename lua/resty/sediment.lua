@@ -50,6 +50,7 @@ local scheduler = Scheduler.new {
   request = request.current, has_thread = request.has_thread, linger = linger, isolate = isolate,
   is_lasting = background.is_lasting, pause = event_loop.pause,
   log = function(message) ngx.log(ngx.ERR, message) end,
+  log_info = function(message) ngx.log(ngx.NOTICE, message) end,
 }
 
 -- Waiters then see at once that the last request of a temporary VM has ended.

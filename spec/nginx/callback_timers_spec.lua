@@ -100,8 +100,7 @@ describe("in nginx", function()
       assert(job:wait(60000) and store:topic("t"):append("k", "second"))
       return job:wait(60000)
     ]])
-    assert.matches("^[^\n]*another writer[^\n]*; retrying[^\n]*\n[^\n]*: resumed[^\n]*\n?$",
-      nginx:errors())
+    assert.matches("^[^\n]*another writer[^\n]*; retrying[^\n]*\n?$", nginx:errors())
   end)
 
   it("the keys that retention removes are reported in a timer that ends", function()

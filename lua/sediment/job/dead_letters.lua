@@ -21,7 +21,7 @@ local DECLINED = { unauthorized = true, policy = true, unsupported = true }
 ---@class sediment.dead_letters
 ---@field topic sediment.topic
 ---@field name string
----@field notify fun(message: string)
+---@field notify sediment.notify
 ---@field keeps_time? boolean
 ---@field reopen? fun(): sediment.topic on a local store, whose handles end with their topic
 ---@field unflushed? boolean
@@ -91,8 +91,8 @@ function Queue:append(record, message)
   end
   if not sent then errors.fail(code, why) end
   if sent.truncated then
-    self.notify(("warning: the dead letter of %s-%d@%.0f is truncated (%s)"):format(
-      record.topic, record.partition, record.offset, sent.truncated))
+    self.notify(("the dead letter of %s-%d@%.0f is truncated (%s)"):format(
+      record.topic, record.partition, record.offset, sent.truncated), "warning")
   end
   self.unflushed = true
   return true
@@ -109,7 +109,7 @@ end
 --- Opens the queue. A missing topic is created with the store's defaults.
 ---@param store sediment.store
 ---@param name string
----@param notify fun(message: string)
+---@param notify sediment.notify
 ---@param keeps_time? boolean a header has each record's timestamp
 ---@return sediment.dead_letters
 function dead_letters.open(store, name, notify, keeps_time)

@@ -17,12 +17,12 @@ local READ, FAST_READ = 500, 1000 -- records per read; a fast script gains from 
 local STRIDE_MS = 20 -- A slow script gets fewer records at once, so that progress stays current.
 local MESSAGE_SHOWN = 4096 -- bytes of a failed record's error
 
-local REPLAY_FAILED = "warning: %d of the replayed records failed; a replay writes no dead letters"
-local STATE_KEPT = "warning: if a failed record has changed `state`, the checkpoint keeps that " ..
+local REPLAY_FAILED = "%d of the replayed records failed; a replay writes no dead letters"
+local STATE_KEPT = "if a failed record has changed `state`, the checkpoint keeps that " ..
   "change; check each record before changing the state, or keep the state in tables"
-local GROWN = "warning: topic '%s' has gained partitions, so the job may get a key's old " ..
+local GROWN = "topic '%s' has gained partitions, so the job may get a key's old " ..
   'record after its new one; set order = "timestamp"'
-local SET_ASIDE = "warning: the job sets records aside in topic '%s'; the first is %s: %s"
+local SET_ASIDE = "the job sets records aside in topic '%s'; the first is %s: %s"
 local UNSENT = "\n  and it cannot be written to the dead-letter topic %s: %s"
 
 -- ---- failed records ----
@@ -32,7 +32,7 @@ local function warn_of_state(run)
   if run.has_warned or run.host.is_quiet then return end
   if not run.checkpoint or job_script.is_empty_state(run.state) then return end
   run.has_warned = true
-  run.notify(STATE_KEPT)
+  run.notify(STATE_KEPT, "warning")
 end
 
 local function fail_record(run, record, failure, code, is_transient)
@@ -46,7 +46,8 @@ local function count_dead_letter(run, record, failure)
   run.counts.dead_letters = run.counts.dead_letters + 1
   if run.has_set_aside or not run.options.follow then return end
   run.has_set_aside = true
-  run.notify(SET_ASIDE:format(run.script.dead_letter, run.host.describe(record), failure))
+  local warning = SET_ASIDE:format(run.script.dead_letter, run.host.describe(record), failure)
+  run.notify(warning, "warning")
 end
 
 -- Raises unless the record has become a dead letter.
@@ -159,7 +160,7 @@ local function warn_of_added_partitions(run)
   for name in pairs(source.topics) do
     if source:has_grown(name) then
       run.has_grown = true
-      return run.notify(GROWN:format(name))
+      return run.notify(GROWN:format(name), "warning")
     end
   end
 end
@@ -239,7 +240,9 @@ end
 
 local function end_replay(run)
   commit(run) -- `on_commit` sees the last replayed records while its output is still dropped.
-  if run.replay_failures > 0 then run.notify(REPLAY_FAILED:format(run.replay_failures)) end
+  if run.replay_failures > 0 then
+    run.notify(REPLAY_FAILED:format(run.replay_failures), "warning")
+  end
   if run.checkpoint:end_replay() then committer.commit(run) end
 end
 

@@ -35,7 +35,7 @@ local REJECTIONS = {
 ---@field source sediment.mirror.source
 ---@field target sediment.mirror.target
 ---@field sent_before integer how many records the status says that this target has received
----@field notify fun(message: string)
+---@field notify sediment.notify
 ---@field warn fun(name: string, message: string?) sets a warning, or ends it
 ---@field sleep fun(ms: integer)
 ---@field pace fun(bytes: integer) lets other coroutines run during long work

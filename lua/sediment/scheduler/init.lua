@@ -28,6 +28,7 @@ local HOSTS = {
 --- stopping: repeats `step` without keeping the process alive, or returns false
 ---@field condition? fun(): sediment.condition
 ---@field log? fun(message: string)
+---@field log_info? fun(message: string) replaces `log` for the level "info"
 ---@field loop? fun(): any identifies the running loop, if there can be several
 ---@field before_fork? fun(call: string): string? why no store may be opened yet
 ---@field after_fork? fun(f: function) runs it in the background once stores may be opened
@@ -123,7 +124,9 @@ function Scheduler:check_forked(call)
 end
 
 ---@param message string
-function Scheduler:log(message)
+---@param level? sediment.level
+function Scheduler:log(message, level)
+  if level == "info" and self.host.log_info then return self.host.log_info(message) end
   if self.host.log then return self.host.log(message) end
   io.stderr:write(message, "\n")
 end

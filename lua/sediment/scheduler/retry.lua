@@ -8,7 +8,7 @@ local transient = require "sediment.base.transient"
 
 ---@class sediment.retry
 ---@field kind sediment.retry.kind
----@field log fun(message: string)
+---@field log sediment.notify
 ---@field store? any the local store whose metrics show it
 ---@field message? string of the last failure, until the work has recovered
 ---@field code? string
@@ -27,7 +27,7 @@ Retry.recovery_message = "resumed"
 Retry.first_pause_ms, Retry.longest_pause_ms = 100, 3000
 
 ---@param kind sediment.retry.kind
----@param log fun(message: string)
+---@param log sediment.notify
 ---@param store? any
 ---@return sediment.retry
 function Retry.new(kind, log, store)
@@ -93,7 +93,7 @@ end
 function Retry:succeed()
   if not self.message then return end
   self:clear()
-  self.log(self.recovery_message)
+  self.log(self.recovery_message, "info")
 end
 
 return Retry

@@ -2,6 +2,7 @@
 local Engine = require "sediment.mirror.engine"
 local arguments = require "sediment.command.options.arguments"
 local core = require "sediment.core"
+local levels = require "sediment.base.levels"
 local options = require "sediment.mirror.options"
 local overdue = require "sediment.command.store.overdue"
 local pause = require "sediment.command.terminal.pause"
@@ -77,7 +78,7 @@ local function failure_of(step, given)
 end
 
 local function run(engine, given)
-  local function complain(message) text.complain(NAME, message) end
+  local function complain(message, level) text.complain(NAME, levels.text(message, level)) end
   local check_retention = overdue.watch(complain, given.follow and given.source or nil)
   while not core.caught_signal() do
     check_retention()
@@ -85,7 +86,7 @@ local function run(engine, given)
     if core.caught_signal() and step.stats.error then return end
     local message, code = failure_of(step, given)
     for i, notice in ipairs(step.notices) do
-      if not (message and i == #step.notices) then complain(notice) end
+      if not (message and i == #step.notices) then complain(notice.message, notice.level) end
     end
     if message then return message, code end
     if step.completed > 0 and not given.follow then return end

@@ -24,7 +24,7 @@ local RECORD_WORDS = {
   "ticked", "done", "feedback", "tracked", "altered", "flushed", "resetting", "outputs", "own",
 }
 
-local UNCHECKED = "warning: release 0.3.0 made the last commit, so the rebuilt state cannot be " ..
+local UNCHECKED = "release 0.3.0 made the last commit, so the rebuilt state cannot be " ..
   "compared with it; check it if it depends on hooks, tables or compacted records"
 
 -- ---- starting ----
@@ -155,8 +155,8 @@ function exactly_once.end_replay(self)
     if self.saves_replay then errors.must(self.file:remove()) end
     replay_rules.reject_state(objection)
   end
-  if objection then run.notify("warning: " .. objection .. "; keeping the rebuilt state") end
-  if not (replay.commit.state or is_empty(run.state)) then run.notify(UNCHECKED) end
+  if objection then run.notify(objection .. "; keeping the rebuilt state", "warning") end
+  if not (replay.commit.state or is_empty(run.state)) then run.notify(UNCHECKED, "warning") end
   run.replay, output.outbox.is_muted = nil, false
   return not output.history.unproven
 end

@@ -21,7 +21,7 @@ local must = errors.must
 
 local NEVER = 2 ^ 53 - 1 -- A purge floor that no log reaches: maintenance leaves the file alone.
 local PROBE_PAUSE = 20 -- Comparing the state around ticks takes at most 1/20 of the time.
-local OLDER = "warning: the checkpoint is older than the group's commits, which it replaces; " ..
+local OLDER = "the checkpoint is older than the group's commits, which it replaces; " ..
   "%s-%d: offsets %.0f to %.0f are read again, so their output may be repeated"
 local SLOW_MS = 1000
 local SLOW = "saving the checkpoint took %.1f s, which delays each commit; to save only what " ..
@@ -121,7 +121,8 @@ local function warn_if_older(run)
     local offset = run.positions:committed(input.topic, input.partition)
     local is_ahead = commit and commit.offset > offset and commit.offset <= input.log_end
     if is_ahead and errors.catch(input.has_record, offset, commit.offset, run.script.isolation) then
-      return run.notify(OLDER:format(input.topic, input.partition, offset, commit.offset - 1))
+      local warning = OLDER:format(input.topic, input.partition, offset, commit.offset - 1)
+      return run.notify(warning, "warning")
     end
   end
 end

@@ -8,7 +8,7 @@ local stop = require "sediment.job.commit.stop"
 local missed_deletions = {}
 
 local SKIP = "--keep-state     continues, and leaves the output without those deletions"
-local UNRECORDED = "warning: an earlier release did not record whether on_record has written, " ..
+local UNRECORDED = "an earlier release did not record whether on_record has written, " ..
   "and the replay shows no such write; if there was one, the output may still hold deleted keys"
 
 ---@class sediment.job.missed
@@ -73,7 +73,7 @@ end
 function missed_deletions.confirm(run, missed)
   local past = run.output.history
   if past.wrote then stop.with_remedy(missed.reason, SKIP, true) end
-  if not missed.is_silent then run.notify(UNRECORDED) end
+  if not missed.is_silent then run.notify(UNRECORDED, "warning") end
   past.silent = true
 end
 

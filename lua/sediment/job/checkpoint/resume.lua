@@ -16,7 +16,7 @@ local STOP = [[
 local KEEP = "--keep-state     keeps the state and continues"
 local RESTORE = "restore the file from a backup, which keeps the state"
 local UNREADABLE = "cannot read the checkpoint: %s\n  (--from earliest starts over)"
-local OTHER_FILE = "warning: the checkpoint was written by %s, not by %s; if these are " ..
+local OTHER_FILE = "the checkpoint was written by %s, not by %s; if these are " ..
   "different jobs, give each its own group"
 
 -- Returns nil without a format, as in the checkpoints of earlier releases.
@@ -70,7 +70,7 @@ local function explain_absence(run)
   if not (run.group and next(run.group:commits())) then return nil end
   for _, input in ipairs(run.positions.inputs) do
     local loss = partitions.loss(input, 0, run.script.rebuild == false)
-    if loss then run.notify("warning: the new state is incomplete: " .. loss) end
+    if loss then run.notify("the new state is incomplete: " .. loss, "warning") end
   end
   return "resync: the group has commits, but no checkpoint (erase or maintenance removes one)"
 end
@@ -97,7 +97,7 @@ function resume.load(checkpoint)
   local saved = checkpoint.file:decode {}
   saved.positions, checkpoint.previous = checkpoint_file.decode_positions(saved.positions), saved
   if saved.file and script.file and saved.file ~= script.file then
-    run.notify(OTHER_FILE:format(saved.file, script.file))
+    run.notify(OTHER_FILE:format(saved.file, script.file), "warning")
   end
   local reason, setting = changed_setting(script, saved)
   reason = reason or run.positions:obstacle(saved) or run.interruption

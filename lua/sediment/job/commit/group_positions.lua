@@ -11,7 +11,7 @@ local function allow_missed_deletions(run)
   local consumer, keep_state = run.source.consumer, run.options.keep_state
   if not consumer then return end
   function consumer.backend.on_missed(reason)
-    if keep_state then run.notify("warning: " .. reason .. "; continuing") end
+    if keep_state then run.notify(reason .. "; continuing", "warning") end
     return keep_state
   end
 end

@@ -20,7 +20,7 @@ function schedule.call_hook(run, name, argument, consequence)
   if not failure then return end
   -- It has succeeded before, so it may lack the disk or the descriptors that the last run lacked.
   if is_lasting and name == "init" and run.recovers_at and not run.is_cluster then
-    run.notify("warning: init has failed in a new run: " .. transient.note(failure))
+    run.notify("init has failed in a new run: " .. transient.note(failure), "warning")
     is_lasting = false
   end
   run.hook_failed, run.has_lasting_failure = true, is_lasting

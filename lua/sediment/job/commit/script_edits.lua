@@ -6,9 +6,9 @@ local job_commit = require "sediment.metadata.job_commit"
 local script_edits = {}
 
 local REMEDY = "; if that is not intended, start the job again with --from earliest"
-local ADDED_TABLE = "warning: table '%s' was declared after the job's first records, so it " ..
+local ADDED_TABLE = "table '%s' was declared after the job's first records, so it " ..
   "lacks what they would have written" .. REMEDY
-local NEW_INPUT = "warning: the script reads topic '%s' in place of '%s', whose records its " ..
+local NEW_INPUT = "the script reads topic '%s' in place of '%s', whose records its " ..
   "tables still count" .. REMEDY
 
 local function has_read(by_topic)
@@ -22,7 +22,9 @@ end
 local function warn_of_new_input(run, record)
   if not (record.former_input and next(record.outputs)) then return end
   for _, topic in ipairs(run.script.reads) do
-    if not record.inputs[topic] then run.notify(NEW_INPUT:format(topic, record.former_input)) end
+    if not record.inputs[topic] then
+      run.notify(NEW_INPUT:format(topic, record.former_input), "warning")
+    end
   end
 end
 
@@ -61,7 +63,7 @@ function script_edits.watch(run, record, start)
     for name, target in pairs(added) do
       if target.has_output and outbox:has_written(target, 0) then
         added[name], known[name] = nil, true
-        run.notify(ADDED_TABLE:format(name))
+        run.notify(ADDED_TABLE:format(name), "warning")
       end
     end
     local names = {}

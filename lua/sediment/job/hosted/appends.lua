@@ -12,7 +12,7 @@ local FOREIGN_CALLBACK = "an on_done of the program has raised an error: "
 ---@class sediment.job.appends
 ---@field life table of the store
 ---@field is_script_running fun(): boolean
----@field notify fun(message: string)
+---@field notify sediment.notify
 ---@field in_flight table<table, true> pending objects
 ---@field failed table[] since the last `confirm`
 ---@field record? integer identifies the call of on_record that is in progress, or has failed
@@ -25,7 +25,7 @@ Appends.__index = Appends
 
 ---@param life table
 ---@param is_script_running fun(): boolean
----@param notify fun(message: string)
+---@param notify sediment.notify
 ---@return sediment.job.appends
 function Appends.new(life, is_script_running, notify)
   local self = setmetatable({

@@ -35,7 +35,7 @@ return function(engine)
   local host = {
     clock = { monotonic_ms = core.monotonic_ms, wall_ms = engine.now },
     should_stop = function() return engine.is_stopping or life.closed or scheduler:stopping() end,
-    notify = function(message) engine:notify(message) end,
+    notify = function(...) engine:notify(...) end,
     confirm_appends = appends and function() return appends:confirm() end or succeed,
     has_failed_append = function() return appends and appends:has_failed() end,
     watch_records = appends and function(on_record) return appends:watch(on_record) end,

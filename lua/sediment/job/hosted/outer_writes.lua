@@ -5,7 +5,7 @@ local core = require "sediment.core"
 
 local watch_writes = core.watch_writes
 
-local WARNING = "warning: topic '%s' has changed while the script was running, because that has " ..
+local WARNING = "topic '%s' has changed while the script was running, because that has " ..
   "written through the program's own handle; exactly_once covers only what the script opens " ..
   "through the store that init gets"
 
@@ -22,7 +22,7 @@ return function(run)
       local topic = watch_writes(store, false)
       if topic then
         has_warned = true
-        run.notify(WARNING:format(topic))
+        run.notify(WARNING:format(topic), "warning")
       end
       return first, second
     end

@@ -2,9 +2,9 @@
 -- read. It compares the offsets that are delivered, which also shows the gaps of compaction.
 local core = require "sediment.core"
 
-local DELETED = "warning: %s-%d: offsets %.0f to %.0f were deleted before they were read; " ..
+local DELETED = "%s-%d: offsets %.0f to %.0f were deleted before they were read; " ..
   "the run skips these expired records"
-local COMPACTED = "warning: compaction has removed records of topic '%s' before the job read " ..
+local COMPACTED = "compaction has removed records of topic '%s' before the job read " ..
   "them, so its results lack them; set min.compaction.lag.ms to the longest time between its runs"
 
 ---@class sediment.job.skipped_records
@@ -33,7 +33,7 @@ local function check_compaction(self, topic, p, from, to)
   if not start or to >= log_end then return end
   if math.max(from, start) >= math.min(to, cleaned) then return end
   self.is_compacted[topic] = true
-  self.run.notify(COMPACTED:format(topic))
+  self.run.notify(COMPACTED:format(topic), "warning")
 end
 
 -- Reading has continued at `offset`, and will next at `after`. `starts` saves requests.
@@ -54,7 +54,7 @@ local function observe(self, topic, p, offset, after, starts)
   local to = math.min(offset, starts[name])
   if to <= expected then return end
   expected = math.max(expected, positions:committed(topic, p) or 0)
-  if to > expected then self.run.notify(DELETED:format(topic, p, expected, to - 1)) end
+  if to > expected then self.run.notify(DELETED:format(topic, p, expected, to - 1), "warning") end
 end
 
 local function check_gaps(self, span)

@@ -56,7 +56,7 @@ local function join(store, options, host)
     end
     if told or core.monotonic_ms() < began + QUIET_MS then return end
     told = true
-    host.notify(WAITS:format(options.group))
+    host.notify(WAITS:format(options.group), "info")
   end
   debug.sethook(look, "", 10)
   local ok, consumer, message, code = pcall(store.consumer, store, options)

@@ -28,7 +28,7 @@ local DURING_COMMIT = "exactly_once: on_change cannot write while the job commit
   .. "write where the script changes the key instead"
 local OUTSIDE = "exactly_once: only the job's own functions can write through its store, in its "
   .. "coroutine; elsewhere use the program's store"
-local NIL_STEP = "warning: incr in table '%s' was called with nil as its step, which adds 1; "
+local NIL_STEP = "incr in table '%s' was called with nil as its step, which adds 1; "
   .. "for a field that may be missing, pass `field or 0`, and otherwise pass 1"
 local ENTANGLED = "on_change has used a key of table %s after a write that was taken back; "
   .. "update its table before the record writes"

@@ -5,7 +5,7 @@ local transient = require "sediment.base.transient"
 
 local unchecked_errors = {}
 
-local WARNING = "warning: %s failed, and the job continued without it: %s; " ..
+local WARNING = "%s failed, and the job continued without it: %s; " ..
   "to stop the job or make a dead letter, assert the call's result"
 
 --- Call it with the failure that a write is about to return. Returns that.
@@ -28,11 +28,11 @@ end
 
 --- Call it once the script's function has returned. A failed record has reported its own error.
 ---@param outbox sediment.job.outbox
----@param notify fun(message: string)
+---@param notify sediment.notify
 function unchecked_errors.report(outbox, notify)
   for id, warning in pairs(outbox.unchecked or {}) do
     outbox.reported[id] = true
-    notify(warning)
+    notify(warning, "warning")
   end
   outbox.unchecked = false
 end

@@ -5,18 +5,18 @@ local must = errors.must
 
 local output_warnings = {}
 
-local IS_INPUT = "warning: the job writes to topic '%s', which it also reads; " ..
+local IS_INPUT = "the job writes to topic '%s', which it also reads; " ..
   "list its input topics in the script's `from`"
-local HAS_RECORDS = "warning: group '%s' has no commits of this job, but its output topic '%s' " ..
+local HAS_RECORDS = "group '%s' has no commits of this job, but its output topic '%s' " ..
   "already has records; if the job has run before, it may now repeat them"
-local IS_REPEATED = "warning: --from starts the job again, but its output topic '%s' still has " ..
+local IS_REPEATED = "--from starts the job again, but its output topic '%s' still has " ..
   "the records of earlier runs; counters in it may count records twice"
-local EXPIRED = "warning: the job dates records of topic '%s' further back than its " ..
+local EXPIRED = "the job dates records of topic '%s' further back than its " ..
   "retention.ms, so they may be deleted at once; raise that, or omit the timestamp"
-local REJECTED = "warning: a write through the job's store from another coroutine was rejected"
-local IS_VAGUE = "warning: if_offset = -1 cannot tell apart the uncommitted writes of a key in " ..
+local REJECTED = "a write through the job's store from another coroutine was rejected"
+local IS_VAGUE = "if_offset = -1 cannot tell apart the uncommitted writes of a key in " ..
   "table '%s'; read the key's entry before each conditional write, and compare its value"
-local SKEW = "warning: another writer has changed table '%s' after a transaction of the job had " ..
+local SKEW = "another writer has changed table '%s' after a transaction of the job had " ..
   "read it; to get `conflict` instead, let the transaction write the keys that it depends on"
 
 -- On a cluster, aborted transactions take up offsets too.
@@ -63,10 +63,12 @@ end
 
 local function check_first_output(output, target)
   local run = output.run
-  if is_default_input(run.script, target.name) then run.notify(IS_INPUT:format(target.name)) end
+  if is_default_input(run.script, target.name) then
+    run.notify(IS_INPUT:format(target.name), "warning")
+  end
   local warning = repetition_warning(output, target)
   if warning and output_warnings.has_records(target.topic, run.is_cluster) then
-    run.notify(warning)
+    run.notify(warning, "warning")
   end
 end
 
@@ -77,7 +79,7 @@ function output_warnings.new(output)
   local run, is_given, is_checked = output.run, {}, {}
   local function warn_once(format, name)
     local warning = format:format(name)
-    if not is_given[warning] then run.notify(warning) end
+    if not is_given[warning] then run.notify(warning, "warning") end
     is_given[warning] = true
   end
   return function()

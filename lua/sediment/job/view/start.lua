@@ -17,8 +17,8 @@ local ONLY_EARLIEST = "--from: views follow from the current rows, so only earli
 local MISSING = "input topic '%s' does not exist; the views are left as they are"
 local BUSY = "view '%s' is busy: a running job of another group has it"
 local IN_USE = "table '%s' has keys that no view has written; --from earliest replaces them"
-local TAKEN = "warning: group %s last built view '%s'; only one job should have it"
-local REMOVED = "warning: view %s is no longer in the script, so its rows are stale; " ..
+local TAKEN = "group %s last built view '%s'; only one job should have it"
+local REMOVED = "view %s is no longer in the script, so its rows are stale; " ..
   "delete the topics %s and %s.memo"
 
 -- ---- topics ----
@@ -36,7 +36,7 @@ end
 -- Only a tombstone tells the job of an expiry, and a short program may end before any maintenance.
 local function sweep(store, host)
   local done, message = core.sweep(store)
-  if not done then host.notify("warning: expired rows may remain in the views: " .. message) end
+  if not done then host.notify("expired rows may remain in the views: " .. message, "warning") end
 end
 
 --- The views are inputs of their own job, so they must exist before it opens. A following job
@@ -108,7 +108,7 @@ local function doubt_of(job, view)
   local run, code, logs, group = job.run, version_in(view.memo)
   if not code then return ("view '%s' has not been built"):format(view.name) end
   if group ~= run.options.group then
-    run.notify(TAKEN:format(check.shown(group), view.name))
+    run.notify(TAKEN:format(check.shown(group), view.name), "warning")
     return "another group has built the views"
   end
   if code ~= job.plan.code then return "the script has changed" end
@@ -123,7 +123,7 @@ local function warn_of_removed(run)
     local tbl = name and not run.script.views[name] and store:topic(output) and store:kv(output)
     local group = tbl and select(3, version_in(tbl))
     if tbl then tbl:close() end
-    if group == run.options.group then run.notify(REMOVED:format(name, name, name)) end
+    if group == run.options.group then run.notify(REMOVED:format(name, name, name), "warning") end
   end
 end
 

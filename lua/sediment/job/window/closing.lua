@@ -17,9 +17,9 @@ local SETTINGS = { { "size", "size_ms" }, { "step", "step_ms" }, { "format", "fo
 local FOREIGN = "window: topic '%s' has %s; give the window a topic of its own"
 local CHANGED = "the %s of the windows in topic '%s' has changed from %s to %s; undo that, " ..
   "or empty the windows with --from"
-local PARTIAL = "warning: the windows in topic '%s' begin in the middle of the input, so their " ..
+local PARTIAL = "the windows in topic '%s' begin in the middle of the input, so their " ..
   "first results lack the earlier records"
-local INCOMPLETE = "warning: the windows in topic '%s' start again, and their first results may " ..
+local INCOMPLETE = "the windows in topic '%s' start again, and their first results may " ..
   "lack records: %s"
 local ORPHANED = "topic '%s' has windows, but group '%s' has no commits, so records would be " ..
   "added twice; empty the windows with --from"
@@ -89,10 +89,10 @@ local function warn_of_missing_records(run, window)
   local positions = run.source:positions()
   for _, input in ipairs(run.positions.inputs) do
     if positions[input.topic][input.partition] > input.start then
-      return run.notify(PARTIAL:format(window.name))
+      return run.notify(PARTIAL:format(window.name), "warning")
     end
     local loss = run:is_starting_again() and partitions.loss(input, 0, input.may_have_gaps)
-    if loss then return run.notify(INCOMPLETE:format(window.name, loss)) end
+    if loss then return run.notify(INCOMPLETE:format(window.name, loss), "warning") end
   end
 end
 

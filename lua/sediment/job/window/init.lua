@@ -11,13 +11,13 @@ local floor, max, type = math.floor, math.max, type
 local LATE = "late record: its window from %s in '%s' has closed"
 local FUTURE = "record from the future: its timestamp, %.0f, is more than grace_ms after the " ..
   "clock, so it is treated as late in '%s'"
-local SECONDS = "warning: a timestamp in the windows of '%s' looks like seconds; timestamps " ..
+local SECONDS = "a timestamp in the windows of '%s' looks like seconds; timestamps " ..
   "are milliseconds, so it counts as a time in 1970"
 local UNKNOWN = "the clock has stepped back, and it is not known which windows of topic '%s' up to "
   .. "%s were emitted; the job can resume at that time, or at once with --from, which empties them"
 local DECADE_MS = 3650 * 86400000
 local UNDATED = "record without a timestamp: it is treated as late in '%s'"
-local TOMBSTONE = "warning: the windows of '%s' skip records without a value, such as %s-%d@%.0f"
+local TOMBSTONE = "the windows of '%s' skip records without a value, such as %s-%d@%.0f"
 
 ---@class sediment.window: sediment.window.header
 ---@field package name string
@@ -61,7 +61,7 @@ function windows.advance(self, time)
   local is_in_seconds = time >= 1e9 and math.abs(time * 1000 - self.set.clock) < DECADE_MS
   if self.has_warned or not is_in_seconds then return end
   self.has_warned = true
-  self.set.run.notify(SECONDS:format(self.name))
+  self.set.run.notify(SECONDS:format(self.name), "warning")
 end
 
 local function date(ms) return os.date("!%Y-%m-%dT%H:%M:%SZ", math.floor(ms / 1000)) end
@@ -104,7 +104,8 @@ local function is_from_log(record) return record.offset and record.partition and
 local function skip_tombstone(self, record)
   if self.has_skipped then return true end
   self.has_skipped = true
-  self.set.run.notify(TOMBSTONE:format(self.name, record.topic, record.partition, record.offset))
+  local warning = TOMBSTONE:format(self.name, record.topic, record.partition, record.offset)
+  self.set.run.notify(warning, "warning")
   return true
 end
 

@@ -3,7 +3,7 @@ local errors = require "sediment.base.errors"
 local input = require "sediment.job.window.input"
 local internal_topics = require "sediment.job.internal_topics"
 
-local WARNING = "warning: some records are too late for the windows in topic '%s', or dated in " ..
+local WARNING = "some records are too late for the windows in topic '%s', or dated in " ..
   "the future; they are in topic '%s'. Partitions are merged by the records' timestamps, so " ..
   "times from the payload must follow those to within grace_ms; set them with " ..
   "`sediment produce --timestamp` or append's `timestamp`"
@@ -40,7 +40,7 @@ return function(run)
     if not queues[window] then
       queues[window] = run.dead_letters
         or must(internal_topics.dead_letters, run, window .. ".late")
-      run.host.notify(WARNING:format(window, queues[window].name))
+      run.host.notify(WARNING:format(window, queues[window].name), "warning")
     end
     return queues[window]
   end

@@ -9,7 +9,7 @@ local SAMPLE = 50 -- Fewer old records are taken for late ones, unless the log e
 local MOST_AHEAD = 10 -- of those may be ahead too, as if one of several clocks is wrong
 local OWN_GAP_MS = 60000 -- the most that a window's size adds to `own_gap`
 local FAR = 10 -- gaps; without an earlier time, a few nearer records are taken for late ones
-local AHEAD = "warning: a time that was added to the windows of '%s' is far ahead of its " ..
+local AHEAD = "a time that was added to the windows of '%s' is far ahead of its " ..
   "record's timestamp, so it closes no window"
 
 ---@class sediment.window.outliers
@@ -98,7 +98,7 @@ end
 local function is_ahead(self, window, lead)
   if lead <= self.gap or window.outlier_streak >= MOST_AHEAD then return false end
   window.outlier_streak = window.outlier_streak + 1
-  if not window.has_outliers then self.run.host.notify(AHEAD:format(window.name)) end
+  if not window.has_outliers then self.run.host.notify(AHEAD:format(window.name), "warning") end
   window.has_outliers = true
   return true
 end

@@ -31,7 +31,7 @@ local FATAL = { exists = true, corrupt = true, unsupported = true, readonly = tr
 ---@class sediment.mirror.step
 ---@field stats sediment.mirror_stats
 ---@field delay_ms integer until the next step
----@field notices string[] for the log
+---@field notices sediment.notice[] for the log
 ---@field passes integer how many have begun
 ---@field completed integer the last of them that left the target complete
 
@@ -56,6 +56,10 @@ local FATAL = { exists = true, corrupt = true, unsupported = true, readonly = tr
 local Engine = {}
 Engine.__index = Engine
 
+local function log(self, message, level)
+  table.insert(self.notices, { message = message, level = level })
+end
+
 ---@param settings sediment.mirror.settings
 ---@param scheduler? sediment.scheduler
 ---@return sediment.mirror.engine
@@ -71,7 +75,7 @@ function Engine.new(settings, scheduler)
       warnings = {},
     },
   }, Engine)
-  self.retry = Retry.new("mirror", function(message) table.insert(self.notices, message) end)
+  self.retry = Retry.new("mirror", function(...) log(self, ...) end)
   return self
 end
 
@@ -81,7 +85,7 @@ end
 local function set_warning(self, name, message)
   if self.warnings[name] == message then return end
   self.warnings[name] = message
-  if message then table.insert(self.notices, "warning: " .. message) end
+  if message then log(self, message, "warning") end
   local list = {}
   for _, text in pairs(self.warnings) do table.insert(list, text) end
   table.sort(list)
@@ -93,7 +97,7 @@ local function set_state(self, state, message, code)
     self.retry:fail(message, code)
   elseif state == "failed" then
     self.retry:clear()
-    table.insert(self.notices, message .. "; stopped")
+    log(self, message .. "; stopped")
   else
     self.retry:succeed()
   end
@@ -171,7 +175,7 @@ end
 local function new_context(self)
   local scheduler, pacer = self.scheduler, self.scheduler:pacer(true)
   local context = { settings = self.settings, sent_before = self.stats.records }
-  function context.notify(message) table.insert(self.notices, message) end
+  function context.notify(message, level) log(self, message, level) end
   function context.warn(name, message) set_warning(self, name, message) end
   function context.sleep(ms)
     if scheduler:can_yield() then scheduler:sleep(ms) else core.sleep_ms(ms) end

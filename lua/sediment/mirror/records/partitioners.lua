@@ -48,7 +48,7 @@ local function give_to_target(self)
   local warning = partitioning.adopt(target.log.topic, self.recognized)
   if warning then return end
   target:read_config()
-  self.session.notify("set partitioner=" .. self.recognized .. ", which wrote the keys")
+  self.session.notify("set partitioner=" .. self.recognized .. ", which wrote the keys", "info")
 end
 
 --- Call with the records that are about to be sent. Returns true when it recognizes it.

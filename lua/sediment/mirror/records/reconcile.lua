@@ -187,7 +187,7 @@ function reconcile.run(session)
   end
 
   if deleted > 0 then
-    session.notify(("deleted %d keys that the source no longer has"):format(deleted))
+    session.notify(("deleted %d keys that the source no longer has"):format(deleted), "info")
   end
   if absent > 0 then session.warn("absent", ABSENT:format(target.name, absent)) end
   if retained > 0 then session.warn("retained", RETAINED:format(target.name, retained)) end

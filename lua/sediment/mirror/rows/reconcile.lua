@@ -134,7 +134,7 @@ end
 local function delete_rows(session, stale)
   local now = session.target:now()
   session.rows:delete(stale, position.new(nil, -1, 0, now), now)
-  session.notify(("deleted %d rows that the source no longer has"):format(#stale))
+  session.notify(("deleted %d rows that the source no longer has"):format(#stale), "info")
 end
 
 --- Carries out the comparison that the progress asks for. Returns whether that is done.

@@ -123,7 +123,7 @@ local function note_defaults(session, change, layout, info)
   local column = columns.defaulted(change)
   if column == nil then return end
   table_info.set(session.progress, "defaults", column and layout or "kept")
-  if column then session.notify("warning: " .. columns.DEFAULTED:format(column)) end
+  if column then session.notify(columns.DEFAULTED:format(column), "warning") end
 end
 
 --- Call for each row that is written. Returns its layout, unless that is the first row's.

@@ -31,7 +31,7 @@ local GROWN = "added partitions to the shared topic '%s', which had %d and now h
 ---@field opened_count integer of partitions, when the session began
 ---@field topics table<string, any> by name
 ---@field config table
----@field notify fun(message: string)
+---@field notify sediment.notify
 ---@field copied table<integer, number> where a copy of the source ends in each partition
 ---@field progress_topic sediment.mirror.target.progress_topic
 ---@field warn fun(name: string, message: string?)

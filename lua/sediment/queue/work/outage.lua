@@ -18,7 +18,7 @@ Outage.__index = Outage
 ---@param state sediment.queue.state
 ---@return sediment.queue.outage
 function Outage.new(state)
-  local retry = Retry.new("queue", function(message) state:warn(message) end, state.store)
+  local retry = Retry.new("queue", function(...) state:warn(...) end, state.store)
   return setmetatable({ retry = retry, store = state.store, pause_ms = 0 }, Outage)
 end
 

@@ -186,7 +186,7 @@ end
 ---@param tbl table
 ---@return boolean started
 function background.follow(tbl)
-  local function log(message) tbl.scheduler:log("sediment: " .. message) end
+  local function log(message, level) tbl.scheduler:log("sediment: " .. message, level) end
   tbl.retry = Retry.new("table", log, tbl.store)
   tbl.retry.recovery_message = "resumed following the table " .. tbl.name
   if tbl.on_change then tbl.on_change = with_retries(tbl, tbl.on_change) end
