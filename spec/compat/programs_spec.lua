@@ -56,6 +56,6 @@ local function describe_programs(release)
   end)
 end
 
-for _, release in ipairs { "0.1", "0.2", "0.3", "0.4", "0.5", "0.6" } do
+for _, release in ipairs { "0.1", "0.2", "0.3", "0.4", "0.5", "0.6", "0.7" } do
   describe("a program for release " .. release, function() describe_programs(release) end)
 end
