@@ -244,12 +244,16 @@ describe("whether views are complete", function()
   end
 
   local function check_reports(complete, failing, text)
+    local since = store:group "g".views.consistent_since
+    local views =
+      { complete = complete, ready = complete, failing_rows = failing, consistent_since = since }
+    assert.same({ complete and 1 or 0, since or 0 }, { metric "ready", metric "consistent_since" })
     assert.same({ complete and 1 or 0, failing }, { metric "complete", metric "failing_rows" })
     assert.matches("views\ng +%d+ +[%d,]+ +" .. text .. "\n$", (fixture.sediment "groups"))
     assert.matches("\nviews: " .. text .. "\n", (fixture.sediment("groups", "g")))
     local listed = fixture.sediment("groups", "--json")
     for _, line in ipairs { listed, (fixture.sediment("groups", "g", "--json")) } do
-      assert.same({ complete = complete, failing_rows = failing }, cjson.decode(line).views)
+      assert.same(views, cjson.decode(line).views)
     end
   end
 
@@ -257,10 +261,10 @@ describe("whether views are complete", function()
     fill()
     assert.is_nil(metric "complete")
     interrupt(times(1))
-    check_reports(false, 0, "incomplete")
+    check_reports(false, 0, "incomplete, not ready")
     put("rows", { bad = {}, worse = {} })
     assert(fixture.drain(times(1)))
-    check_reports(true, 2, "complete, 2 failing rows")
+    check_reports(true, 2, "complete, 2 failing rows, consistent since commit %d+")
     assert(store:delete_topic "v")
     assert.equal(0, metric "complete")
   end)

@@ -175,6 +175,8 @@ local function read(run, wake_at)
   if every then max = math.min(max, every - run.since % every) end
   wake_at = math.min(wake_at, run.tick_at or math.huge, run.commit_at or math.huge)
   local timeout_ms = run.options.follow and math.max(1, wake_at - run.now()) or 0
+  -- Only an event loop needs a pause between the slices of views.
+  if run.views and run.views:has_work() then timeout_ms = run.host.pace and 1 or 0 end
   warn_of_added_partitions(run)
   run.source.buffer:clear()
   run.batch:renew()
@@ -215,19 +217,21 @@ local function advance(run, until_ms, wait_ms)
   allow_slice(run, until_ms)
   if run.unfinished then run:unfinished() end
   if not close_windows(run) then return not run.host.should_stop() end
-  if run.views and run.views:has_work() then wait_ms = 0 end
   if not run.in_hand then
     read(run, math.min(until_ms, run.now() + wait_ms))
     allow_slice(run, until_ms)
   end
   local has_read = run.in_hand[1] ~= nil
   if not (handle_all(run) and follow_clock(run)) then return not run.host.should_stop() end
-  if run.views then allow_slice(run, until_ms) end
-  local has_view_work = run.views and run.views:work(has_read)
+  local has_work = has_read
+  if run.views then
+    allow_slice(run, until_ms)
+    has_work = run.views:work(has_read)
+  end
   if is_commit_due(run, has_read) then schedule.commit_if_affordable(run) end
   schedule.keep_time(run)
   run.progress:tick()
-  return has_more(run, has_read or has_view_work)
+  return has_more(run, has_work)
 end
 
 -- A run has recovered once it has committed the work that failed. Its input may have shrunk since.
@@ -252,6 +256,7 @@ end
 ---@param wait_ms integer for records
 ---@return boolean
 function step.take(run, until_ms, wait_ms)
+  run.return_at, run.overtime_end = until_ms, nil
   if advance(run, until_ms, wait_ms) then
     if run.recovers_at then check_recovery(run) end
     return true

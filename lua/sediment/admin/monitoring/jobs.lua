@@ -11,7 +11,7 @@ local jobs = {}
 --- Each is { name, type, help, function(job, group) that returns the value or nil }.
 jobs.METRICS = {
   { "job_running", "gauge", "1 if a process runs the job.", is_running },
-  { "job_failed", "gauge", "1 if an error has stopped the job.",
+  { "job_failed", "gauge", "1 if an error has stopped the job, or an edit of its views has failed.",
     function(job) return job.state == "failed" and 1 or 0 end },
   { "job_records_total", "counter", "Records that the current run has committed.",
     field "records" },
@@ -27,6 +27,10 @@ jobs.METRICS = {
 jobs.VIEW_METRICS = {
   { "job_complete", "gauge", "1 if the job has built all of its views.",
     function(status) return status.is_complete and 1 or 0 end },
+  { "job_ready", "gauge", "1 if its views have been built once from loaded inputs.",
+    function(status) return status.is_ready and 1 or 0 end },
+  { "job_consistent_since", "gauge", "The commit since which its views are snapshots, or 0.",
+    function(status) return status.consistent or 0 end },
   { "job_failing_rows", "gauge", "Rows and groups that the views lack because they fail.",
     field "failing" },
 }

@@ -41,7 +41,7 @@ return function(engine)
     watch_records = appends and function(on_record) return appends:watch(on_record) end,
     will_retry = function(message) return engine:will_retry(message) end,
     flush_output = succeed, output_failure = nothing, on_moved = nothing, describe = describe,
-    progress = function() return NO_PROGRESS end,
+    progress = function() return NO_PROGRESS end, outlives_failed_edit = true,
   }
   if scheduler ~= Scheduler.blocking then host.slice_ms, host.pace = SLICE_MS, new_pace(engine) end
   return host

@@ -33,10 +33,15 @@ local function find_topic(options, name)
   return must(is_kept and topic, message, code)
 end
 
--- Only a tombstone tells the job of an expiry, and a short program may end before any maintenance.
-local function sweep(store, host)
-  local done, message = core.sweep(store)
-  if not done then host.notify("expired rows may remain in the views: " .. message, "warning") end
+--- Only a tombstone tells the job of an expiry, and a short program may end before any maintenance.
+---@param script table
+---@param options sediment.job.options
+---@return string? failure
+function start.sweep(script, options)
+  for _, name in ipairs(script.reads) do
+    local has_expiry = must(must(options.store:topic(name)):config())["key.expiry"]
+    if has_expiry then return (select(2, core.sweep(options.store))) end
+  end
 end
 
 --- The views are inputs of their own job, so they must exist before it opens. A following job
@@ -45,7 +50,7 @@ end
 ---@param options sediment.job.options
 ---@param host sediment.job.host
 function start.prepare(script, options, host)
-  local store, missing, has_expiry = options.store, nil, false
+  local store, missing = options.store, nil
   if not check.is_local(store) then errors.fail("unsupported", declaration.ON_CLUSTER) end
   local from = check.keyword(options.from or "committed")
   if from ~= "committed" and from ~= "earliest" then errors.fail("usage", ONLY_EARLIEST) end
@@ -53,13 +58,13 @@ function start.prepare(script, options, host)
     if script.views[name] then find_topic(options, name .. MEMO) end
     local topic = find_topic(options, name)
     if not (topic or script.views[name]) then missing = missing or name end
-    if topic and must(topic:config())["key.expiry"] then has_expiry = true end
   end
   if missing then errors.fail("unknown_topic", transient.note(MISSING:format(missing))) end
   for name in pairs(script.views) do
     if not store:topic(name) then must(store:kv(name)):close() end
   end
-  if has_expiry and not host.pace then sweep(store, host) end
+  local failure = not host.pace and errors.unless("unknown_topic", start.sweep, script, options)
+  if failure then host.notify("expired rows may remain in the views: " .. failure, "warning") end
 end
 
 --- The locks keep two groups from one view. They last until the job ends.
@@ -96,6 +101,11 @@ end
 
 -- Returns the script, the logs and the group of the view's last rebuild.
 local function version_in(tbl) return (tbl:get(memo.VERSION) or ""):match "^(%S+) (%S+) (.*)$" end
+
+--- Whether this script has begun the view's last rebuild.
+---@param view sediment.view
+---@return boolean
+function start.has_present_script(view) return version_in(view.memo) == view.job.plan.code end
 
 local function reject_foreign_keys(view)
   local id = view.memo:get(memo.TOPIC)

@@ -1,0 +1,164 @@
+-- The commits of a job with views. These are methods of the class in init.lua.
+--
+-- Between commits, functions get the current rows. A result can then be outdated only if an unread
+-- record names a key that it has read. So a commit first *settles* the views: it handles the unread
+-- records up to a cut, with the rows as of that cut, and passes each view's writes to its readers.
+-- If that does not fit, the commit lacks the word `consistent`, and the job reads the rest later.
+local cut = require "sediment.job.view.cut"
+local errors = require "sediment.base.errors"
+local groups = require "sediment.job.view.groups"
+local intervals = require "sediment.job.commit.intervals"
+local job_commit = require "sediment.metadata.job_commit"
+local scans = require "sediment.job.view.scans"
+local schedule = require "sediment.job.commit.schedule"
+local states = require "sediment.job.view.states"
+local waits = require "sediment.local.waits"
+
+local PACED_COMMIT_BYTES = 256 * 1024 -- A transaction's commit cannot yield.
+local OVERTIME_S = 0.008 -- of CPU time, once a plain program's timeout has passed
+
+---@class sediment.view.job
+---@field bytes number of the writes since the last commit
+---@field most_bytes number at which it commits
+---@field write_at number the next commit with writes is due then, so at once after a pause
+---@field consistent? integer the serial since which each commit has left the views at a cut
+---@field cut_at integer after a cut has failed, the count of records at which it tries again
+---@field has_outside_write? boolean since the last commit
+---@field needs_sync? boolean a power failure may undo any other commit, together with its positions.
+--- But a rebuild keeps its progress, and the journal does not order an outside write.
+---@field status sediment.view.status as of the last commit
+local Job = {}
+
+-- ---- when to commit ----
+
+---@return boolean
+function Job:is_full() return self.bytes >= self.most_bytes end
+
+--- A commit within a record does not cover it, so the next run would repeat it.
+function Job:make_room()
+  if self.bytes >= self.most_bytes then schedule.commit(self.run) end
+end
+
+local function can_settle(self) return not (self.is_building or self:has_work()) end
+
+---@param has_read boolean in this step
+function Job:schedule_commit(has_read)
+  local run = self.run
+  if not (self.consistent or has_read) and can_settle(self) then -- Only a commit ends an exception.
+    self.cut_at = 0
+    schedule.note_change(run)
+  end
+  if run.commit_at and self.bytes > 0 then run.commit_at = self.write_at end
+end
+
+-- ---- settling ----
+
+--- Lets other coroutines run. Returns false once the commit has no room or time left.
+---@return boolean
+function Job:may_continue()
+  self.pace()
+  if self:is_full() then return false end
+  if self.run.now() < self.run.return_at then return true end
+  self.run.overtime_end = self.run.overtime_end or os.clock() + OVERTIME_S
+  return os.clock() < self.run.overtime_end
+end
+
+local function pass_on(self, source, key)
+  for _, view in ipairs(source.readers) do
+    if not self:may_continue() then return false end
+    view:take_change(source, key)
+  end
+  return true
+end
+
+local function complete_writes(view)
+  groups.flush(view)
+  view.out:drop_unchanged()
+end
+
+-- The job later skips the records that this has handled, and the writes that it has passed on. It
+-- handles those past a pin again, so convergence never depends on a cut.
+local function settle(self, list)
+  for _, rows in ipairs(list) do
+    for _, key in ipairs(rows.unread) do
+      if not pass_on(self, rows.source, key) then return false end
+    end
+    for i, offset in ipairs(rows.since) do rows.source.done:note_checked(i - 1, offset - 1) end
+  end
+  for _, view in ipairs(self.views) do
+    complete_writes(view)
+    local source = self.sources[view.name]
+    if source then
+      source.rows = view.out
+      for _, key in ipairs(view.out.keys) do
+        if not pass_on(self, source, key) then return false end
+      end
+      source.done:expect(#view.out.keys)
+    end
+  end
+  return not self:has_work()
+end
+
+-- ---- committing ----
+
+--- Call it before each commit. Returns whether there is anything to save.
+---@return boolean
+function Job:prepare_commit()
+  local run, was_consistent = self.run, self.consistent
+  local outputs, has_writes = run.output.history.outputs, false
+  local may_settle = run.phase ~= "starting" and can_settle(self) and not self:is_full()
+  local is_settled = may_settle and cut.with(self, settle)
+  for _, view in ipairs(self.views) do
+    if not is_settled then complete_writes(view) end
+    view.own_writes:expect(#view.out.keys)
+  end
+  states.update(self)
+  for _, buffer in ipairs(self.buffers) do
+    if buffer.keys[1] then outputs[buffer.target.name], has_writes = true, true end
+  end
+  if is_settled then
+    self.consistent = was_consistent or run.storage.serial + 1
+  elseif has_writes then
+    self.consistent = nil
+  end
+  if not has_writes then self:clear() end
+  for name, source in pairs(self.sources) do
+    if not self.by_name[name] then source:secure() end
+  end
+  return has_writes or self.consistent ~= was_consistent
+end
+
+--- Adds the state of the views to the facts of a commit.
+---@param facts sediment.job.commit
+function Job:describe(facts)
+  local failing, scan = 0, scans.first_by(self.views, "since")
+  for _, view in ipairs(self.views) do failing = failing + view.failing end
+  facts.views, facts.reads, facts.failing = self.plan.code, #self.run.script.reads, failing
+  facts.building, facts.loading = self.is_building, self.is_loading
+  facts.rejected, facts.live = self.failure ~= nil, self.is_building and self.has_all_records
+  facts.pending, facts.consistent = scan and scan.since, self.consistent
+  facts.ready = self.is_ready
+  self.status = job_commit.status_of(facts, self.run.storage.serial, true)
+  self.is_ready, facts.ready = self.status.is_ready, self.status.is_ready
+  self.run.counts.failing_rows = failing
+  self.needs_sync = self.busy_view ~= nil or self.has_outside_write
+  self.has_outside_write = false
+end
+
+---@param tx sediment.transaction
+function Job:send(tx)
+  for _, buffer in ipairs(self.buffers) do buffer:send(tx) end
+end
+
+--- Call it after a commit.
+function Job:clear()
+  if self.bytes > 0 then self.write_at = self.run.now() + intervals.COMMIT_MS end
+  for _, buffer in ipairs(self.buffers) do buffer:clear() end
+  local paced = self.run.host.pace and PACED_COMMIT_BYTES
+  self.bytes, self.most_bytes = 0, math.min(self.run.output.full, paced or math.huge)
+end
+
+--- Makes all commits durable.
+function Job:sync() errors.must(waits.flush_journal(self.run.options.store)) end
+
+return Job

@@ -1,0 +1,127 @@
+-- Decides when a row or a group keeps its old results during a rebuild. The numbers are those of
+-- the invariants in rebuild.lua.
+local failures = require "sediment.job.view.failures"
+local memo = require "sediment.job.view.memo"
+local scans = require "sediment.job.view.scans"
+local states = require "sediment.job.view.states"
+
+local edits = {}
+
+-- As one of the row's facts, the key is deleted with the row's present results, in any release.
+local function add_memo_key(view, prefix, id)
+  if view.memo:get(prefix .. id) then return end
+  local facts = view.memo:get(memo.ROW .. id) or ""
+  view.memo:set(memo.ROW .. id, facts .. memo.format_facts({ "k", prefix }, 2))
+  view.memo:set_in_range(prefix, id, "")
+end
+
+-- ---- visits ----
+
+local function has_failed_before(view, name)
+  for _, other in ipairs(view.job.views) do
+    local had_same_rows = other == view or other.old_source == view.source.name
+    if had_same_rows and other.memo:get(memo.FAILED .. name) then return true end
+  end
+  return false
+end
+
+--- Call it before a visit removes a result. Returns whether that must wait for another pass (3).
+---@param view sediment.view
+---@return boolean
+function edits.postpones_removal(view)
+  if not (view.is_edited and failures.find_failed_edit(view)) then return false end
+  states.repeat_pass(view)
+  return true
+end
+
+--- Lists the outcome of a visit after an edit. Returns whether the old results must stay (2, 3).
+---@param view sediment.view
+---@param name string as for failures.set
+---@param failure? string
+---@param is_loss boolean the visit would remove a result
+---@return boolean
+function edits.must_keep(view, name, failure, is_loss)
+  if not failure then
+    failures.set(view, name, nil)
+    return is_loss and edits.postpones_removal(view)
+  end
+  local is_blamed = is_loss and view.old_kind ~= nil
+    or view.is_replacement == true and not has_failed_before(view, name)
+  failures.set(view, name, failure, is_blamed)
+  if is_blamed then states.repeat_pass(view) end
+  return is_blamed
+end
+
+-- Returns the facts of the entries and groups that the row no longer has.
+local function lost_facts(old, new)
+  if old == new or old == "" then return "" end
+  local lost, keys = {}, memo.result_keys(new)
+  for key in pairs(memo.result_keys(old)) do
+    if not keys[key] then lost[#lost + 1] = memo.format_facts({ "e", key }, 2) end
+  end
+  return table.concat(lost)
+end
+
+--- Returns whether the visit of a row must leave it as it is. Otherwise it saves the keys that the
+--- row leaves, since a published group or a view that is yet to be rebuilt still has them (4).
+---@param view sediment.view
+---@param old string the row's facts
+---@param new string those of `view.call`
+---@return boolean
+function edits.keeps_row(view, old, new)
+  local call, lost = view.call, lost_facts(old, new)
+  local id = call.id
+  if view.is_edited then
+    local is_loss = lost ~= "" or view.has_row_keys and not call.value and view.out:get(id) ~= nil
+    if edits.must_keep(view, "row/" .. id, call.failure, is_loss) then
+      -- The correction of a row that only the new function reads must retry this row.
+      for prefix in pairs(call.failure and call.kept or {}) do add_memo_key(view, prefix, id) end
+      return true
+    end
+  end
+  if lost == "" then return false end
+  view.memo:set_in_range(memo.FORMER, id, (view.memo:get(memo.FORMER .. id) or "") .. lost)
+  return false
+end
+
+-- ---- changes ----
+
+-- A view that is being rebuilt may lack a key, or have a value of the old script.
+local function is_premature(view, new, readers)
+  local call = view.call
+  if not next(call.busy_inputs) then return false end
+  local name, key = memo.parse_readers(readers or "")
+  local sender = view.job.by_name[name or view.source.name]
+  -- A key of a view that the new function no longer reads may just have been renamed.
+  local is_joined = view.with[name] and (not sender or call.kept[readers])
+  if is_joined and not view.with[name]:read(key) then return false end
+  if call.failure or call.has_gap then return true end
+  if call.value or next(memo.result_keys(new)) then return false end
+  for input in pairs(call.busy_inputs) do
+    if input ~= sender then return true end
+  end
+  return false
+end
+
+--- Leaves a change to a scan if it cannot be computed yet (5). Returns whether it has done so.
+---@param view sediment.view
+---@param new string the facts of `view.call`
+---@param readers? string from memo.readers, if a joined row has changed
+---@return boolean
+function edits.defers_row(view, new, readers)
+  if not is_premature(view, new, readers) then return false end
+  add_memo_key(view, memo.DEFERRED, view.call.id)
+  scans.add(view, memo.DEFERRED)
+  return true
+end
+
+--- Saves for the views that read this one that a change has reached one of its keys (4).
+---@param view sediment.view
+---@param key string
+function edits.note_change(view, key)
+  if not (view.job.is_building and view.job.sources[view.name]) then return end
+  view.memo:set(memo.CHANGED .. key, "")
+  scans.add(view, memo.CHANGED)
+end
+
+return edits

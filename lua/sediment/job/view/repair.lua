@@ -1,0 +1,67 @@
+-- `--from earliest` accepts failures, so it first checks that they would empty no view. A script
+-- that needs its host, such as one that calls `ngx`, fails on every row in the command.
+local calls = require "sediment.job.view.call"
+local errors = require "sediment.base.errors"
+local groups = require "sediment.job.view.groups"
+local memo = require "sediment.job.view.memo"
+local start = require "sediment.job.view.start"
+
+local repair = {}
+
+local WOULD_EMPTY = "%s\n  in view %s\n  no row has a result, so --from earliest would empty " ..
+  "a view; nothing was changed"
+
+-- Returns a failure if there is one, and no row has a result.
+local function total_failure(view)
+  local call, first, is_tried = view.call, nil, {}
+  for id, text in view.source.real:range() do
+    local facts = calls.run(call, id, view.source:read(id, text))
+    if call.value then return nil end
+    for key in pairs(memo.result_keys(facts)) do
+      if not view.reduce then return nil end
+      is_tried[key] = is_tried[key] or groups.try_reduce(view, key, call.kept[memo.members(key)])
+      if not is_tried[key] then return nil end
+      first = first or is_tried[key]
+    end
+    first = first or call.failure
+    view.job.pace()
+  end
+  return first
+end
+
+local function has_rows_at_stake(view)
+  local source = view.job.sources[view.name]
+  for _, reader in ipairs(source and source.readers or {}) do
+    if has_rows_at_stake(reader) then return true end
+  end
+  return view.out.real:ceiling "" ~= nil
+end
+
+-- Whether the views that it reads have results of this script, so that its failures prove anything.
+local function has_present_inputs(view)
+  for _, input in ipairs(view.upstream) do
+    local was_visited = not input.phases or input.kind == "map" and input.blamed > 0
+    if not (was_visited and start.has_present_script(input)) then return false end
+  end
+  return true
+end
+
+--- Returns the views to repair. If a view fails on the old rows of another, it and its readers get
+--- the ordinary rebuild instead, which keeps their rows if it still fails on the new ones.
+---@param job sediment.view.job
+---@return table<sediment.view, boolean>
+function repair.check(job)
+  local repaired = {}
+  for _, view in ipairs(job.views) do
+    local failure = has_rows_at_stake(view) and total_failure(view)
+    if failure and has_present_inputs(view) then
+      job.run.has_lasting_failure = true
+      errors.fail("script", WOULD_EMPTY, failure, view.name)
+    end
+    repaired[view] = not failure
+    for _, input in ipairs(view.upstream) do repaired[view] = repaired[view] and repaired[input] end
+  end
+  return repaired
+end
+
+return repair
