@@ -23,9 +23,8 @@ local OVERTIME_S = 0.008 -- of CPU time, once a plain program's timeout has pass
 ---@field write_at number the next commit with writes is due then, so at once after a pause
 ---@field consistent? integer the serial since which each commit has left the views at a cut
 ---@field cut_at integer after a cut has failed, the count of records at which it tries again
----@field has_outside_write? boolean since the last commit
----@field needs_sync? boolean a power failure may undo any other commit, together with its positions.
---- But a rebuild keeps its progress, and the journal does not order an outside write.
+---@field has_outside_write? boolean the next commit must flush the views' logs, because the journal
+--- orders only the job's own writes before its positions
 ---@field status sediment.view.status as of the last commit
 local Job = {}
 
@@ -121,7 +120,7 @@ function Job:prepare_commit()
   elseif has_writes then
     self.consistent = nil
   end
-  if not has_writes then self:clear() end
+  if not has_writes then self.bytes = 0 end
   for name, source in pairs(self.sources) do
     if not self.by_name[name] then source:secure() end
   end
@@ -141,8 +140,6 @@ function Job:describe(facts)
   self.status = job_commit.status_of(facts, self.run.storage.serial, true)
   self.is_ready, facts.ready = self.status.is_ready, self.status.is_ready
   self.run.counts.failing_rows = failing
-  self.needs_sync = self.busy_view ~= nil or self.has_outside_write
-  self.has_outside_write = false
 end
 
 ---@param tx sediment.transaction
@@ -152,6 +149,7 @@ end
 
 --- Call it after a commit.
 function Job:clear()
+  self.has_outside_write = false
   if self.bytes > 0 then self.write_at = self.run.now() + intervals.COMMIT_MS end
   for _, buffer in ipairs(self.buffers) do buffer:clear() end
   local paced = self.run.host.pace and PACED_COMMIT_BYTES
