@@ -87,10 +87,10 @@ describe("a server under load, installed by " .. (DEBS and "dpkg" or "make"), fu
     finish = nginx:load("/?", 16)
   end
 
-  -- Requests, the queue, the job and the mirror must all advance.
+  -- Requests, the queue, the jobs and the mirror must all advance.
   local function await_progress()
     for _, its in ipairs { { store, "events" }, { store, "done" }, { store, "windows" },
-      { target, "events" } } do
+      { store, "cards" }, { target, "events" } } do
       local topic
       await(its[2], function()
         topic = its[1]:topic(its[2])
@@ -118,6 +118,28 @@ describe("a server under load, installed by " .. (DEBS and "dpkg" or "make"), fu
     assert.same({ { [first] = true, [sediment._VERSION] = true }, first }, { versions, last })
   end
 
+  local function await_views(writable)
+    local function rows_of(name)
+      local rows = {}
+      for key, row in assert(writable:kv(name, { format = "json" })):pairs() do rows[key] = row end
+      return rows
+    end
+    local cards, teams = {}, {}
+    for key, member in pairs(rows_of "members") do
+      local team = teams[member.team] or { count = 0, sum = 0 }
+      cards[key] = { team = member.team, name = "user " .. member.user }
+      teams[member.team] = { count = team.count + 1, sum = team.sum + tonumber(member.user) }
+    end
+    await("the views", function()
+      return pcall(assert.same, { cards, teams }, { rows_of "cards", rows_of "teams" })
+    end)
+  end
+
+  -- Release 0.7.0 logs the first build as an error.
+  local function errors()
+    return (nginx:errors():gsub("[^\n]*has not been built[^\n]*\n?", "", 1))
+  end
+
   local function check_store(count)
     local windows, done, mirrored = store:topic "windows", store:topic "done", target:topic "events"
     local closed = math.floor((count - 1 - GRACE) / WINDOW)
@@ -127,7 +149,9 @@ describe("a server under load, installed by " .. (DEBS and "dpkg" or "make"), fu
     local writable = support.open(directory .. "store")
     local tally = assert(writable:kv "tally")
     await("the tally", function() return tonumber(tally:get "requests" or 0) >= count end)
+    await_views(writable)
     nginx:stop()
+    assert.equal(1, select(2, nginx:log():gsub("comparing the views", "")), "builds of the views")
     assert.equal(count, tonumber((tally:get "requests")))
     assert.same(keys_of(store:topic "events"), keys_of(mirrored))
     assert_each_once("records", keys_of(mirrored), count)
@@ -177,7 +201,7 @@ describe("a server under load, installed by " .. (DEBS and "dpkg" or "make"), fu
       await_progress()
       nginx:upgrade(await_progress)
     end)
-    assert.equal("", (nginx:errors():gsub("[^\n]*init_by_lua error[^\n]*C module[^\n]*\n?", "")))
+    assert.equal("", (errors():gsub("[^\n]*init_by_lua error[^\n]*C module[^\n]*\n?", "")))
   end)
 
   it("goes to this release and back by reloads, if only the workers load Sediment", function()
@@ -189,6 +213,6 @@ describe("a server under load, installed by " .. (DEBS and "dpkg" or "make"), fu
         await("an old worker's exit", function() return not disk.exists("/proc/" .. pid) end)
       end
     end)
-    assert.equal("", nginx:errors())
+    assert.equal("", errors())
   end)
 end)

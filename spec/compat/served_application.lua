@@ -5,7 +5,7 @@ local sediment = require "resty.sediment"
 
 local application = {}
 
-local store, events, users, counters, quotas, first_ms
+local store, events, users, members, counters, quotas, first_ms
 
 local function start_queue()
   local done = assert(store:topic("done", {}))
@@ -57,6 +57,8 @@ function application.start(directory, ms)
   start_queue()
   start_job()
   start_declared_job()
+  members = assert(store:kv("members", { format = "json" }))
+  assert(store:job(package.searchpath("served_views", package.path)))
   local target = assert(sediment.open(directory .. "target"))
   assert(sediment.mirror { source = store, target = target, topic = "events" })
 end
@@ -66,6 +68,12 @@ function application.serve()
   local id = ngx.var.args
   assert(events:append(id, id, { timestamp = first_ms + id - 1, sync = id % 100 == 0 }))
   assert(users:put(id, { name = "user " .. id }))
+  local member = tostring(id % 500) -- Rows move between the teams, and some are deleted.
+  if id % 11 == 0 then
+    assert(members:delete(member))
+  else
+    assert(members:put(member, { user = id, team = "team " .. id % 7 }))
+  end
   local count = assert(counters:incr("requests", 1, { init = 0 }))
   local quota = assert(quotas:incr("requests", 1, 0, 3600))
   ngx.say(id, " ", count, " ", quota, " ", sediment._VERSION)
