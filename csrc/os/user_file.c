@@ -9,7 +9,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/clock.h"
 #include "base/err.h"
 
 enum { FILE_MAX = 16 << 20 };
@@ -46,11 +45,10 @@ int sdm_user_file_read(const char *path, sdm_buf *out) {
   return rc == 0 ? sdm_buf_append(out, "", 1) : rc;
 }
 
-bool sdm_user_file_changed_within(const char *path, int64_t ms) {
+int64_t sdm_user_file_changed_ms(const char *path) {
   struct stat info;
-  if (stat(path, &info) != 0) return false;
-  int64_t changed_ms = (int64_t)info.st_ctim.tv_sec * 1000 + info.st_ctim.tv_nsec / 1000000;
-  return llabs(sdm_wall_ms() - changed_ms) < ms;
+  if (stat(path, &info) != 0 || !S_ISREG(info.st_mode)) return 0;
+  return (int64_t)info.st_ctim.tv_sec * 1000 + info.st_ctim.tv_nsec / 1000000;
 }
 
 int sdm_user_directory_open(const char *path) {

@@ -13,7 +13,8 @@ void sdm_user_file_path(const char *path, char *out, size_t size);
 /* Appends the content and a NUL. A missing file is empty, and so is any but a regular one. */
 int sdm_user_file_read(const char *path, sdm_buf *out);
 
-bool sdm_user_file_changed_within(const char *path, int64_t ms);
+/* The ctime of a regular file, or else 0. */
+int64_t sdm_user_file_changed_ms(const char *path);
 
 /* Whether the file has this size and modification time. Archives drop the nanoseconds. */
 bool sdm_user_file_matches(int directory, const char *name, size_t size, struct timespec modified);

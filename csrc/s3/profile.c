@@ -1,5 +1,8 @@
 /* The files are read for every request, which costs far less than the request, so a change takes
 ** effect at once whatever it does to the file's size and times. */
+#include <stdlib.h>
+
+#include "base/clock.h"
 #include "base/text.h"
 #include "os/user_file.h"
 #include "s3/s3.h"
@@ -84,5 +87,5 @@ const char *s3_profile_get(const s3_profile *p, const char *name) {
 }
 
 bool s3_profile_is_changing(const s3_profile *p) {
-  return sdm_user_file_changed_within(p->path, SETTLE_MS);
+  return llabs(sdm_wall_ms() - sdm_user_file_changed_ms(p->path)) < SETTLE_MS;
 }

@@ -60,6 +60,27 @@ describe("sediment run --standby on a cluster", function()
     assert.matches("broken.*status 1\n", second:await "^status")
   end)
 
+  it("takes over with the present text of the script and its modules", function()
+    local directory, input, _, name = support.foreign(), real.topic_of()
+    local script = SCRIPT:gsub('"n", 1', '"n", require "step" + 0')
+    disk.write(directory .. "s.lua", 'require "step"' .. script)
+    disk.write(directory .. "step.lua", "return 1")
+    disk.write(directory .. "client", SETTINGS)
+    local function start(state)
+      return standbys.start(directory, name, "--standby", "--store", real.PATH,
+        "--command-config=client", "--state-dir", state)
+    end
+    local first = start "first"
+    first:await "this copy runs the job"
+    local second = start "second"
+    second:await "standing by"
+    disk.write(directory .. "s.lua", (script:gsub(": total", ": sum")))
+    disk.write(directory .. "step.lua", "return 10")
+    first:stop()
+    assert(input:append("k", "a"))
+    assert.matches("a: sum 10,", second:await "^a:")
+  end)
+
   it("is not implied: a fenced run exits, with advice for the command", function()
     local directory, input, store, name = support.foreign(), real.topic_of()
     disk.write(directory .. "s.lua", SCRIPT)

@@ -10,6 +10,7 @@
 #include "base/xxh.h"
 #include "lua/run/fingerprint.h"
 #include "lua/run/graph.h"
+#include "os/user_file.h"
 #include "store/run_file.h"
 
 static const char CLASS[] = "sediment.checkpoint";
@@ -216,6 +217,12 @@ static int real_path(lua_State *L) {
   return 1;
 }
 
+/* core.changed_ms(path) -> the ctime of a regular file, or else 0 */
+static int changed_ms(lua_State *L) {
+  sdml_pushint(L, sdm_user_file_changed_ms(sdml_path(L, 1, "path")));
+  return 1;
+}
+
 /* core.retain_freed_memory(), for the command's own process. Each commit of an exactly-once run
 ** frees buffers of many megabytes, and faulting them in again costs a quarter of its time. */
 static int retain_freed_memory(lua_State *L) {
@@ -248,6 +255,7 @@ void sdml_add_checkpoints(lua_State *L) {
       {"checkpoint_inspect", checkpoint_inspect},
       {"checkpoints_remove_unfinished", checkpoints_remove_unfinished},
       {"real_path", real_path},
+      {"changed_ms", changed_ms},
       {"retain_freed_memory", retain_freed_memory},
       {NULL, NULL}};
   sdml_class(L, CLASS, methods, meta);

@@ -3,7 +3,7 @@
 local core = require "sediment.core"
 local find_tree = require "sediment.base.source_tree"
 
-local lazy = {}
+local lazy = { loaded_ms = core.wall_ms() } -- when this Lua state loaded the library
 
 local NAME = "sediment.base.lazy"
 local require, preload, loaded = require, package.preload, package.loaded

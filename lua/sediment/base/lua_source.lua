@@ -28,9 +28,10 @@ local SHAPES = {
 ---@param source string
 ---@return string[] tokens
 ---@return integer[] lines
+---@return table<integer, string> strings with their quotes, by the index of their token
 function lua_source.tokens(source)
   source = source:gsub("\r\n?", "\n")
-  local tokens, lines, line = {}, {}, 1
+  local tokens, lines, strings, line = {}, {}, {}, 1
   local at, line_end = source:find "%S", source:find "\n"
   while at do
     while line_end and line_end < at do
@@ -39,10 +40,13 @@ function lua_source.tokens(source)
     local last = lua_source.literal_end(source, at)
     local token = last and '"'
     for _, shape in ipairs(SHAPES) do token = token or source:match(shape, at) end
-    if not source:find("^%-%-", at) then tokens[#tokens + 1], lines[#lines + 1] = token, line end
+    if not source:find("^%-%-", at) then
+      local n = #tokens + 1
+      tokens[n], lines[n], strings[n] = token, line, last and source:sub(at, last)
+    end
     at = source:find("%S", last and last + 1 or at + #token)
   end
-  return tokens, lines
+  return tokens, lines, strings
 end
 
 ---@param words string separated by spaces

@@ -56,7 +56,7 @@ local function take_table(given, chunk, read_configs, version)
 end
 
 local function take_file(path, read_configs)
-  local file, message, code = ScriptFile.compile(path, _G)
+  local file, message, code = ScriptFile.compile(path)
   if not file then return nil, message, code end
   local given, why = file:evaluate()
   if not given then return nil, why, "script" end
