@@ -1,0 +1,202 @@
+-- The invariants of job/view/rebuild.lua, one kind of edit at a time.
+local fixture = require "view.fixture"
+local support = require "support"
+
+local build, put, rows = fixture.build, fixture.put, fixture.rows
+
+local store
+
+local function same(row) return row end
+
+local function fails(views, pattern)
+  fixture.fails("script", pattern or "would remove", fixture.script(views, 2))
+end
+
+local function keys(name, key_format)
+  return table.concat(require("sediment.base.check").sorted_keys(rows(name, key_format)), " ")
+end
+
+local function map(from, f, with) return { from = from, with = { with }, map = f } end
+
+local function teams(name)
+  return { from = "players", sum = function(p, view) view:emit(name(p), 1) end }
+end
+
+local function team_of(player) return player.team end
+
+local function needs_points(player) return player.points + 0 and player.team:lower() end
+
+describe("a failed edit", function()
+  before_each(function()
+    store = fixture.begin()
+    put("players", {
+      a = { team = "RED", points = 1 }, b = { team = "BLUE" }, c = { team = "GREEN", points = 3 },
+    })
+  end)
+  after_each(fixture.cleanup)
+
+  it("keeps the old groups of a sum, until their rows are deleted", function()
+    build({ teams = teams(team_of) }, 1)
+    fails { teams = teams(needs_points) }
+    assert.equal("BLUE GREEN RED", keys "teams")
+    put("players", { a = false })
+    fails { teams = teams(needs_points) }
+    assert.equal("BLUE GREEN", keys "teams")
+    put("players", { b = false })
+    assert(build({ teams = teams(needs_points) }, 2).consistent_since)
+    assert.equal("green", keys "teams")
+    for key in store:kv "teams.memo":range() do assert.not_matches("^[flnou]", key) end
+  end)
+
+  it("keeps the rows that read a renamed key, and passes deletions to them", function()
+    put("fans", { x = "RED", y = "BLUE" })
+    local function size(team, view) return view:get("teams", team).count end
+    local views = { teams = teams(team_of), sizes = map("fans", size, "teams") }
+    build(views, 1)
+    views.teams = teams(function(player) return player.team:lower() end)
+    fails(views, "view sizes")
+    assert.same({ "blue green red", "x y" }, { keys "teams", keys "sizes" })
+    put("players", { a = false })
+    fails(views)
+    assert.equal("y", keys "sizes")
+  end)
+
+  it("keeps a view whose `from` has new keys, all of which fail", function()
+    build({ teams = teams(team_of), v = map("teams", same) }, 1)
+    fails { teams = teams(function(p) return p.team:lower() end), v = map("teams", error) }
+    assert.equal("BLUE GREEN RED", keys "v")
+  end)
+
+  it("removes no row of a later view until it is corrected", function()
+    build({ u = map("players", team_of), v = map("players", same) }, 1)
+    local views = { u = map("players", needs_points) }
+    views.v = map("players", function(p) return p.points == 1 and "new" or nil end)
+    fails(views)
+    assert.same({ "a b c", "new" }, { keys "v", rows("v").a })
+    put("players", { b = { team = "BLUE", points = 2 } })
+    assert.same({ true, "a" }, { build(views, 2).complete, keys "v" })
+  end)
+
+  it("keeps the rows of a map that it turns into an index", function()
+    build({ v = map("players", team_of) }, 1)
+    local views = { v = { from = "players", index = function(p, view)
+      view:emit(needs_points(p), 1)
+    end } }
+    put("players", { a = false })
+    fails(views)
+    assert.equal("b c", keys "v")
+  end)
+
+  it("is one whose new view fails two steps before an old one", function()
+    build({ v = map("players", team_of) }, 1)
+    fails({ t = map("players", needs_points), u = map("t", same), v = map("u", same) }, "view t")
+    assert.equal("a b c", keys "v")
+  end)
+
+  it("is not one whose new view fails only on an old bad row", function()
+    build({ v = map("players", needs_points) }, 1)
+    local stats = build({ u = map("players", needs_points), v = map("u", same) }, 2)
+    assert.same({ true, 1, "a c" }, { stats.complete, stats.failing_rows, keys "v" })
+  end)
+
+  it("ends when a row appears that only the new function reads", function()
+    build({ v = map("players", team_of) }, 1)
+    put("clubs", { RED = { n = 1 }, GREEN = { n = 3 } })
+    local function club(player, view) return view:get("clubs", player.team).n end
+    local job = assert(store:job(fixture.script({ v = map("players", club, "clubs") }, 2)))
+    assert.equal("script", select(3, job:wait()))
+    assert.equal("script", select(3, job:run()))
+    assert.same({ "failed", true }, { job:stats().state, job:stats().ready })
+    assert.equal(1, select(2, fixture.take_log():gsub("would remove", "")))
+    put("clubs", { BLUE = { n = 2 } })
+    assert(job:wait() and job:stats().complete and job:close())
+    assert.same({ a = 1, b = 2, c = 3 }, rows "v")
+  end)
+
+  it("lets an expired row leave, and one whose tombstone the job has missed", function()
+    assert(store:kv "players":put("d", '{"team":"RED"}', { ttl = 1000 }))
+    build({ u = map("players", team_of), v = map("u", same) }, 1)
+    put("players", { a = false })
+    assert(store:delete_group "g")
+    local views = { u = map("players", error), v = map("u", same) }
+    fails(views)
+    assert.same({ "b c d", true }, { keys "v", store:group "g".views.ready })
+    support.now = support.now + 2000
+    fails(views)
+    assert.equal("b c", keys "v")
+  end)
+
+  for _, flag in ipairs { "--quiet", "--follow" } do
+    it("ends a run with " .. flag .. " after the waiting records", function()
+      local text = 'u = { from = "players", map = %s }, v = { from = "u", map = tostring }'
+      assert(fixture.drain(fixture.write_script(text:format "type")))
+      fixture.write_script(text:format "error")
+      put("players", { a = false })
+      assert.equal(1, select(3, fixture.sediment("run", "views.lua", flag)))
+      assert.equal("b c", keys "v")
+      assert.matches("an edit has failed", (fixture.sediment "groups"))
+    end)
+  end
+end)
+
+describe("a function that needs its host", function()
+  local has_host
+
+  local function hosted(row) return assert(has_host, "no host") and row end
+
+  local function repair(views, schema)
+    return fixture.drain(fixture.script(views, schema), { from = "earliest" })
+  end
+
+  before_each(function()
+    store, has_host = fixture.begin(), true
+    put("rows", { a = 1, b = 2 })
+  end)
+  after_each(fixture.cleanup)
+
+  local VIEWS = {
+    ["a map"] = { v = map("rows", hosted) },
+    ["a filter"] = { v = map("rows", function(n) return n > 1 and hosted(n) or nil end) },
+    ["a view of a view"] = { u = map("rows", same), v = map("u", hosted) },
+    reduce = { v = {
+      from = "rows", collect = function(n, view) view:emit(view.key, n) end, reduce = hosted,
+    } },
+  }
+
+  for name, views in pairs(VIEWS) do
+    it("is retried by the next start, in " .. name, function()
+      for i = 1, 120 do put("rows", { ["k" .. i] = 5 }) end
+      has_host = false
+      assert(build(views, 1).failing_rows > 120)
+      fixture.take_log()
+      has_host = true
+      assert.same({ 0, "" }, { build(views, 1).failing_rows, fixture.take_log() })
+      assert(rows("v").k99)
+    end)
+
+    it("makes --from earliest change nothing, in " .. name, function()
+      build(views, 1)
+      local before, commits = rows "v", store:group "g".offsets
+      has_host = false
+      assert.matches("no host.*would empty", (select(2, repair(views, 1))))
+      assert.same({ before, commits }, { rows "v", store:group "g".offsets })
+    end)
+  end
+
+  it("empties no view through a new one, or through one that the edit changes", function()
+    build({ u = map("rows", same), v = map("u", same) }, 1)
+    has_host = false
+    local _, message = repair({ t = map("rows", hosted), v = map("t", same) }, 2)
+    assert.matches("would empty", message)
+    _, message = repair({ u = map("rows", tostring), v = map("u", hosted) }, 3)
+    assert.matches("would remove", message)
+    assert.same({ a = 1, b = 2 }, rows "v")
+  end)
+
+  it("is not assumed of one that only needs the new rows of another view", function()
+    build({ u = map("rows", same), v = map("u", same) }, 1)
+    local function wrap(n) return { team = n * 2 } end
+    assert(repair({ u = map("rows", wrap), v = map("u", team_of) }, 2))
+    assert.same({ a = 2, b = 4 }, rows "v")
+  end)
+end)
