@@ -100,14 +100,29 @@ describe("the windows over a mirror's target", function()
     assert.equal("0=1 1=1", fixture.words "minute_counts")
   end)
 
-  it("let a single run end, and name the mirror", function()
-    append("t", 0, 1, 2)
+  -- Returns its messages.
+  local function run_once()
     local directory = fixture.path:match "^(.*)/"
     local text = ('package.path = %q .. package.path; return require("mirrored").script({"t"}, 0)')
     disk.write(directory .. "/job.lua", text:format(scripts.root .. "/spec/support/?.lua;"))
     local _, said, status = scripts.sediment(directory, "run", "job.lua", "--store", "store")
-    assert.matches(WAITS, said)
     assert.same({ 0, "" }, { status, fixture.words "minute_counts" })
+    return said
+  end
+
+  it("let a single run end, and name the mirror", function()
+    append("t", 0, 1, 2)
+    assert.matches(WAITS, run_once())
+  end)
+
+  it("let a single run name a finished copy at once, but only if a record waits", function()
+    local recently = (os.time() + 3600) * 1000 -- The command has the real clock.
+    report(true, { success_ms = recently })
+    assert.not_matches("mirror", run_once())
+    append("t", 0, 1, 2)
+    assert.equal(1, select(2, run_once():gsub(WAITS, "")))
+    report(false, { success_ms = recently, state = "running" })
+    assert.not_matches("mirror", run_once())
   end)
 
   it("ignore a status of release 0.6.0", function()

@@ -36,11 +36,13 @@ function mirrors.list(run)
   return list
 end
 
--- A single run is too short to wait, so it counts the time before its start.
-local function note_wait(run, key, mirror, due)
+-- A single run is too short to wait, so it counts the time before its start. It names a finished
+-- copy that holds back a record at once, since nothing may run that copy again.
+local function note_wait(run, key, mirror, record)
   local waits, now = run.windows.mirror_waits, core.now(run.options.store)
   if not waits[key] or waits[key].complete_ms ~= mirror.complete_ms then
-    local since = run.options.follow and now or math.max(mirror.success_ms or 0, due)
+    local since = run.options.follow and now or math.max(mirror.success_ms or 0, record.due)
+    if not run.options.follow and record.topic and mirror.state == "stopped" then since = 0 end
     waits[key] = { complete_ms = mirror.complete_ms, since = since }
   end
   if now - waits[key].since < PATIENCE_MS then return end
@@ -57,12 +59,14 @@ end
 --- Returns a mirror that may yet precede a record of the merge, or the time `{ due = ms }`.
 ---@type fun(run: sediment.job.run, list: table, record: table): sediment.window.mirror?
 function mirrors.find_awaited(run, list, record)
+  local awaited
   for key, mirror in pairs(list) do
     if not covers(mirror, record) then
-      note_wait(run, key, mirror, record.due)
-      return mirror
+      note_wait(run, key, mirror, record)
+      awaited = awaited or mirror
     end
   end
+  return awaited
 end
 
 return mirrors
