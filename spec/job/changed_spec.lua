@@ -50,6 +50,15 @@ describe("a job whose hook writes a table", function()
     return result
   end
 
+  -- A table with only one row would be a summary; see summary_spec.lua.
+  local function two_days(hook, fields)
+    local result = daily(hook, nil, fields)
+    result[hook] = function(db)
+      assert(db.daily:put("day0", "row") and db.daily:put("day1", "row"))
+    end
+    return result
+  end
+
   local function run(given, options)
     local job = assert(store:job(given, options))
     assert(job:wait(60000))
@@ -64,16 +73,16 @@ describe("a job whose hook writes a table", function()
     } do
       it(("keeps the rows of %s after %s"):format(hook, name), function()
         fill "ab"
-        run(daily(hook, "day1"))
+        run(two_days(hook))
         damage()
         fails("policy", "cannot rebuild its tables: on_tick or on_done", daily(hook, "day2"))
-        assert.same({ day1 = "row" }, contents "daily")
+        assert.same({ day0 = "row", day1 = "row" }, contents "daily")
       end)
     end
   end
 
   it("keeps a row from before the first record, even if the hook is gone", function()
-    run(daily("on_done", "day1"))
+    run(two_days "on_done")
     local without = script { tables = { copy = {}, daily = {} } }
     fill "ab"
     run(without)
@@ -95,7 +104,7 @@ describe("a job whose hook writes a table", function()
 
   it("stops once its on_reset is gone", function()
     fill "ab"
-    run(daily("on_done", "day1", { on_reset = nothing }))
+    run(two_days("on_done", { on_reset = nothing }))
     miss_deletion()
     fails("policy", "on_tick or on_done", daily("on_done", "day2"))
   end)

@@ -34,6 +34,27 @@ describe("a job on a cluster", function()
     for value in values:gmatch "." do assert(topic:append("k", value)) end
   end
 
+  it("starts again around its summary row, unless another program has written that", function()
+    local counts, summary = name .. "_counts", name .. "_summary"
+    local function run()
+      fill(input, "a")
+      local job = start {
+        tables = { [counts] = {}, [summary] = {} },
+        on_record = function(_, db) assert(db[counts]:incr("k", 1, { init = 0 })) end,
+        on_done = function(db) assert(db[summary]:put("n", (db[counts]:get "k"))) end,
+      }
+      local done, message = job:wait(PATIENCE_MS)
+      return job:close() and done, message
+    end
+    for _ = 1, 2 do assert(run()) end
+    assert(store:delete_topic(counts))
+    assert(run())
+    assert(store:topic(summary):append("n", "other"))
+    assert(store:delete_topic(counts))
+    assert.matches("on_tick or on_done has written", select(2, run()))
+    assert.equal("n=1 n=2 n=3 n=other", support.words(store:topic(summary):records()))
+  end)
+
   -- Another connection does it, so the job's consumer is not told.
   local function refill(values)
     local other = real.open()

@@ -17,3 +17,14 @@ describe("a job that is edited at random", function()
     end)
   end
 end)
+
+describe("a job with a summary row", function()
+  it("starts again or stops as the model does", function()
+    local r, steps = random.new(FIRST), {}
+    for i = 1, 16 do
+      steps[i] = operations.steps.summary_job.draw(r)
+      steps[i].op = "summary_job"
+    end
+    assert.is_nil(history.run(steps, { counts = {} }))
+  end)
+end)

@@ -17,6 +17,7 @@ function coalescing.put(of, key, text)
   local bytes = outbox.bytes
   if size > target.safe_bytes or outbox.is_muted then return false end
   if outbox.thread then outbox:check_caller() end
+  target.has_other_write = true
   local version = target.versions[key]
   if not version then
     if bytes + size > MOST then return false end

@@ -62,6 +62,7 @@ local ENTANGLED = "on_change has used a key of table %s after a write that was t
 ---@field failures table[] its pending objects that have failed and have no callback
 ---@field is_muted boolean writes are checked, and dropped
 ---@field has_new_write? boolean since the current record began, even if muted
+---@field is_in_hook boolean `on_tick` or `on_done` is running
 ---@field is_paused? boolean the job is not calling its script, so a write would be another's
 ---@field has_rejected? boolean a write of another coroutine, whose error may go unseen
 ---@field thread? thread|false under a scheduler, the coroutine that runs the job
@@ -103,6 +104,7 @@ function Outbox.new(store)
     since = transient.checkpoint(), followers = {}, tables = setmetatable({}, WEAK_KEYS),
     -- A missing field would be looked up in the class for each record.
     thread = false, on_full = false, observed = false, has_callbacks = false, pace = false,
+    is_in_hook = false,
   }, Outbox)
 end
 
@@ -156,6 +158,7 @@ local function push(self, target, key, value, extra, size)
     self.on_overflow()
     error("exactly_once: the output of this call does not fit into one transaction of 16 MiB", 0)
   end
+  if self.is_in_hook then target.has_hook_write = true else target.has_other_write = true end
   local writes, n = self.writes, self.length
   writes[n + 1], writes[n + 2], writes[n + 3], writes[n + 4] =
     target, key or false, value or false, extra

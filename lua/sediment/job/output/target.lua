@@ -35,6 +35,8 @@ local BATCH_FRAMING, DEADLINE_BYTES, NUMBER_BYTES = 100, 40, 24
 ---@field updated? table that of the last commit, which shows it
 ---@field is_written? boolean a commit of this run may need its tables
 ---@field has_output? boolean the script has written to it in this run, even if muted
+---@field has_hook_write? boolean `on_tick` or `on_done` has written to it in this run
+---@field has_other_write? boolean another function has
 ---@field is_read? boolean the script has read it in this run
 local Target = { DEADLINE_BYTES = DEADLINE_BYTES }
 Target.__index = Target

@@ -1,0 +1,59 @@
+-- What a job's commits say of its summary row: as it is stored, and after a run of release 0.7.0.
+local disk = require "disk"
+local releases = require "releases"
+local scripts = require "scripts"
+local support = require "support"
+
+local directory, store, users
+
+-- Returns the messages of a run by that checkout.
+local function run(tree)
+  local command = "eval \"$(sh '%s/tools/env.sh' %s)\"; cd '%s' && '%s/bin/sediment' run -q" ..
+    " count.lua --store store 2>&1"
+  return (scripts.shell(command:format(tree, disk.lua(), directory, tree)))
+end
+
+local function miss_deletions()
+  assert(users:append("a", nil) and users:append("b", nil) and users:append("d", "x"))
+  for _ = 1, 3 do
+    support.now = support.now + 60000
+    assert(users:roll() and users:compact())
+  end
+end
+
+local function summaries() return support.words(assert(store:topic "summary"):records()) end
+
+local function cases(archive)
+  before_each(function()
+    directory = support.foreign()
+    local extract = "tar --warning=no-timestamp -xzSf spec/compat/data/%s -C '%s'"
+    assert.equal(0, disk.run(extract:format(archive, directory)))
+    store = support.open(directory .. "store")
+    users = assert(store:topic "users")
+  end)
+  after_each(support.cleanup)
+
+  it("lets its job start again after a missed deletion", function()
+    assert(users:append("e", "x"))
+    assert.equal("", run(scripts.root))
+    miss_deletions()
+    assert.matches("starting again", run(scripts.root))
+    assert.equal("users=3 users=4 users=3", summaries())
+  end)
+
+  it("is no longer trusted once release 0.7.0 has resumed the job", function()
+    local tree = releases.build(releases.COMMITS["0.7.0"])
+    if not tree then return pending "needs 0.7.0 in the git history" end
+    for _, each in ipairs { tree, scripts.root } do
+      assert(users:append("e", "x"))
+      assert.equal("", run(each))
+    end
+    miss_deletions()
+    assert.matches("on_tick or on_done has written", run(scripts.root))
+    assert.equal("users=3 users=4 users=4", summaries())
+  end)
+end
+
+for _, archive in ipairs(disk.list("spec/compat/data", "summary-")) do
+  describe("the summary row in " .. archive, function() cases(archive) end)
+end
