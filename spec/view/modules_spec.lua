@@ -125,8 +125,11 @@ describe("a module of a script", function()
       write(PLAIN, "rules(row) + 0")
       assert(store:kv("t"):put("bad", "cycle") and store:kv("t"):put("worse", "cycle"))
       assert.equal("1", (run()))
-      assert.matches("stack overflow", (store:kv("v.memo"):get "failed/row/bad"))
-      assert.matches("stack overflow", (store:kv("v.memo"):get "failed/row/worse"))
+      for _, key in ipairs { "bad", "worse" } do
+        local failure = assert(store:kv("v.memo"):get("failed/row/" .. key))
+        -- LuaJIT does not always leave room on the stack for an error handler.
+        assert(failure:find "stack overflow" or failure == "error in error handling", failure)
+      end
     end)
   end
 end)
