@@ -7,7 +7,9 @@ local address = require "sediment.base.address"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
+local mirror_status = require "sediment.admin.monitoring.mirror_status"
 local new_open = require "sediment.api.open"
+local opened = require "sediment.api.opened"
 local options = require "sediment.mirror.options"
 local service = require "sediment.scheduler.service"
 
@@ -19,6 +21,11 @@ local function is_orphaned(settings, handles)
     if store.plain and core.life(store.plain).closed then return true end
   end
   return Connections.is_orphaned(settings)
+end
+
+local function writes(self, store, topic)
+  if self.is_closed or topic ~= self.settings.target_topic then return false end
+  return core.real_path((opened.find(store) or core.life(store)).path) == self.settings.target.path
 end
 
 function Mirror:__tostring() return ("sediment.mirror (%s)"):format(self.settings.topic) end
@@ -50,6 +57,7 @@ local function new(given, host_scheduler)
     is_orphaned = function() return is_orphaned(settings, runtime.handles) end,
   }, Mirror)
   if runtime.is_threaded then engine.is_over = function() return service.is_over(self) end end
+  if address.is_cluster(settings.source.path) then mirror_status.started[self] = writes end
   return service.start(self, stats)
 end
 

@@ -38,6 +38,10 @@ local LAYOUT = {
 --- The `peer` of each mirror that works only while this program calls it.
 mirror_status.blocking = {} ---@type table<string, true>
 
+--- This program's mirrors from clusters, which have no status before their first step. Each has a
+--- function(mirror, store, topic), which returns whether the mirror writes that topic.
+mirror_status.started = setmetatable({}, { __mode = "k" }) ---@type table<table, function>
+
 mirror_status.shorten = status_text.shorten
 
 ---@param path string of the other store

@@ -222,7 +222,9 @@ end
 local function open_session(self)
   local settings, connections, context = self.settings, self.connections, new_context(self)
   self.source = Source.open(connections:store "source", settings.source.path, settings.topic)
-  local target = Target.open(connections:locked_target(), self.source, settings, context)
+  local store = connections:locked_target()
+  local function open() return Target.open(store, self.source, settings, context) end
+  local target = holds_windows(self) and self.status:precede(self.stats, open) or open()
   if is_same_topic(settings, self.source, target) then
     errors.fail("usage", "the source and the target are the same topic")
   end

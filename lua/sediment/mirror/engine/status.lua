@@ -4,6 +4,7 @@ local address = require "sediment.base.address"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
+local group = require "sediment.local.group"
 local hex = require("sediment.base.bytes").hex
 local mirror_status = require "sediment.admin.monitoring.mirror_status"
 local offsets = require "sediment.local.offsets"
@@ -20,7 +21,8 @@ local must = errors.must
 ---@field home string
 ---@field commits table
 ---@field complete_ms? integer only with a cluster as the source; see sediment.mirror_status
----@field ends table<string, table<integer, integer>> after the last complete pass, by topic id
+---@field loaded_id? string of the topic that `complete_ms` describes
+---@field ends table<integer, integer> of that topic after the last complete pass
 local Status = {}
 Status.__index = Status
 
@@ -57,6 +59,7 @@ function Status:read()
       self.group)
   end
   self.complete_ms = self.complete_ms and (status.complete_ms or 0)
+  self.loaded_id = commit.topic_id
   return status
 end
 
@@ -64,14 +67,14 @@ end
 function Status:complete_pass(began_ms)
   local topic, ends = must(self.store:topic(self.topic)), {}
   for p = 0, must(topic:partitions()) - 1 do ends[p] = must(topic:latest(p)) end
-  self.complete_ms, self.ends = began_ms, { [core.topic_id(topic)] = ends }
+  self.complete_ms, self.ends, self.loaded_id = began_ms, ends, core.topic_id(topic)
 end
 
 local function offset_to_commit(self, topic, p, progress)
   if self.role == "target" and not self.complete_ms then return must(topic:latest(p)) end
-  local part, ends = progress and progress.partitions[p], self.ends[core.topic_id(topic)]
+  local part = progress and progress.partitions[p]
   if part then return part.offset end
-  if ends and ends[p] then return ends[p] end
+  if self.ends[p] then return self.ends[p] end
   local commit = must(self.commits:get(self.topic, p, core.topic_id(topic)))
   return commit and commit.offset or 0
 end
@@ -89,6 +92,13 @@ local function measure_lag(topic, commits, stats)
   end
 end
 
+local function encode(self, stats)
+  stats.role, stats.peer = self.role, self.peer
+  local status = check.copy_with(stats, "source_id", self.source_id)
+  status.home, status.complete_ms = self.home, self.complete_ms
+  return mirror_status.encode(status)
+end
+
 --- Completes the stats, and writes them as the status.
 ---@param stats table
 ---@param progress? sediment.mirror.progress what the target is known to have
@@ -97,6 +107,7 @@ function Status:write(stats, progress)
   if life.scheduler and not self.commits:place() then self.commits:prepare(true) end
   local topic, commits = must(self.store:topic(self.topic)), {}
   local id = core.topic_id(topic)
+  if self.complete_ms and id ~= self.loaded_id then self.complete_ms, self.ends = 0, {} end
   if progress and progress.id ~= hex(id) then progress = nil end
   for p = 0, must(topic:partitions()) - 1 do
     commits[p + 1] = {
@@ -105,11 +116,24 @@ function Status:write(stats, progress)
     }
   end
   if self.role == "source" then measure_lag(topic, commits, stats) end
-  stats.role, stats.peer = self.role, self.peer
-  local status = check.copy_with(stats, "source_id", self.source_id)
-  status.home, status.complete_ms = self.home, self.complete_ms
-  commits[1].metadata = mirror_status.encode(status)
+  commits[1].metadata = encode(self, stats)
   must(self.commits:put(commits))
+end
+
+--- Calls `open`, which may create the topic. A view would take a topic without a status for loaded,
+--- so a commit without a topic id comes first. The group's lock keeps maintenance from deleting it.
+---@type fun(self: sediment.mirror.engine.status, stats: table, open: function): any
+function Status.precede(self, stats, open)
+  if errors.unless("unknown_topic", core.peek_topic, self.store, self.topic) then return open() end
+  self.complete_ms = 0
+  local commit = { topic = self.topic, partition = 0, offset = 0, metadata = encode(self, stats) }
+  return group.alone(self.store, self.group, function()
+    must(self.commits:put { commit })
+    self.commits:flush()
+    local target = open()
+    self:write(stats)
+    return target
+  end)
 end
 
 return Status
