@@ -42,10 +42,12 @@ end
 
 function Edge:get(url) return scripts.shell(("%s 'http://nginx%s'"):format(self:curl(), url)) end
 
-function Edge:start()
+--- The arguments choose another example, a copy of the checkout, and a link to the cluster.
+function Edge:start(example, root, cluster)
   local command = "EDGE_CLUSTER='%s' EDGE_ID=%s "
-    .. "sh examples/nginx/start edge '%s' 'unix:%s/socket' 2>&1"
-  local output = scripts.shell(command:format(real.PATH, self.id, self.folder, self.folder))
+    .. "sh '%s/examples/nginx/start' %s '%s' 'unix:%s/socket' 2>&1"
+  local output = scripts.shell(command:format(cluster or real.PATH, self.id, root or ".",
+    example or "edge", self.folder, self.folder))
   assert(output:find "to stop it", output)
   Edge.await(self.id .. " has a pid", function() return self:master() end)
 end
