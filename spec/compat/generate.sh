@@ -60,5 +60,9 @@ done
 [ ! -e "$checkout/lua/sediment/job/commit/rebuild.lua" ] ||
     generate "edited-$version" write_edited closed
 [ ! -d "$checkout/lua/sediment/job/view" ] || generate "views-$version" write_views closed
+[ ! -e "$checkout/lua/sediment/job/view/edits.lua" ] ||
+    generate "rejected-$version" write_failed_edit closed
+[ ! -e "$checkout/lua/sediment/job/commit/summaries.lua" ] ||
+    generate "summary-$version" write_summary closed
 [ ! -e "$checkout/lua/sediment/job/window/mirrors.lua" ] ||
     generate "mirrored-$version" write_mirrored closed

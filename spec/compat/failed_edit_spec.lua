@@ -1,0 +1,27 @@
+-- What a failed edit of views has stored. See write_failed_edit.lua.
+local disk = require "disk"
+local logged = require "logged"
+local support = require "support"
+
+describe("a stored edit that has failed", function()
+  after_each(support.cleanup)
+
+  it("keeps its rows, passes deletions on, and ends once the data is corrected", function()
+    local directory = support.foreign()
+    local extract = "tar --warning=no-timestamp -xzSf spec/compat/data/rejected-5.tar.gz -C '%s'"
+    assert.equal(0, disk.run(extract:format(directory)))
+    local store = support.open(directory .. "store")
+    local players, sizes = assert(store:kv "players"), assert(store:kv "sizes")
+    assert.same({ complete = false, ready = true, failing_rows = 1 }, store:group "league".views)
+    assert.equal(3, sizes:count())
+    logged(function()
+      local job = assert(store:job(directory .. "league.lua"))
+      assert(players:delete "a1")
+      assert.equal("script", select(3, job:wait()))
+      assert.same({ 1, "1" }, { sizes:count(), (sizes:get "BLUE") })
+      assert(players:put("b", '{"team":"BLUE","points":9}'))
+      assert(job:wait() and job:close())
+    end)
+    assert.same({ 1, "9" }, { sizes:count(), (sizes:get "blue") })
+  end)
+end)
