@@ -33,7 +33,7 @@ sdm_fs *sim_fs(sim_disk *d);
 sim_disk *sim_power_loss(const sim_disk *d, sim_profile profile, uint64_t seed);
 
 /* The same with exactly those unsynced changes that `which` names, each whole: bit i is the one at place i, in their order. */
-enum { SIM_UNSYNCED_MAX = 16 };
+enum { SIM_UNSYNCED_MAX = 16 };           /* unless `which` is 0 */
 size_t sim_unsynced(const sim_disk *d);
 sim_disk *sim_power_loss_but(const sim_disk *d, uint64_t which);
 

@@ -215,8 +215,8 @@ sim_disk *sim_power_loss_but(const sim_disk *d, uint64_t which) {
   uint64_t all[SIM_UNSYNCED_MAX], kept[SIM_UNSYNCED_MAX];
   size_t count = 0;
   crash c = {.out = sim_disk_like(d, false), .profile = SIM_PREFIX, .random = {which}, .lie = &truth, .kept = kept};
-  if (sim_unsynced(d) > SIM_UNSYNCED_MAX) abort();
-  for (const sim_node *n = d->nodes; n; n = n->next) {
+  if (which && sim_unsynced(d) > SIM_UNSYNCED_MAX) abort();
+  for (const sim_node *n = d->nodes; which && n; n = n->next) {
     for (size_t i = 0; !n->mapped && i < n->change_count; i++) all[count++] = n->changes[i].number;
   }
   qsort(all, count, sizeof *all, by_number);

@@ -9,7 +9,7 @@
 #include "sim/require.h"
 #include "store/open.h"
 
-static const char USAGE[] = "queue|views [--seed N] [--histories N] [--verbose]\n";
+static const char USAGE[] = "queue|views|view_readers [--seed N] [--histories N] [--verbose]\n";
 
 enum { MOST_CRASHES = 4096 };
 
@@ -82,7 +82,9 @@ static int new_disk(lua_State *L) { return push_disk(L, sim_new()); }
 
 static int after_kill(lua_State *L) { return push_disk(L, sim_death(lua_touserdata(L, 1))); }
 
+/* after_power_failure(disk, loses_all): with `loses_all`, no unsynced write survives. */
 static int after_power_failure(lua_State *L) {
+  if (lua_toboolean(L, 2)) return push_disk(L, sim_power_loss_but(lua_touserdata(L, 1), 0));
   return push_disk(L, lose_power(lua_touserdata(L, 1), SIM_PREFIX));
 }
 
@@ -142,7 +144,7 @@ static lua_Integer run_history(const char *name, uint64_t seed) {
   srand48((long)seed);
   luaL_openlibs(L);
   lua_getglobal(L, "package");
-  lua_pushliteral(L, "lua/?.lua;lua/?/init.lua;spec/support/?.lua");
+  lua_pushliteral(L, "lua/?.lua;lua/?/init.lua;spec/?.lua;spec/support/?.lua");
   lua_setfield(L, -2, "path");
   lua_getfield(L, -1, "preload");
   lua_pushcfunction(L, luaopen_sediment_core);
