@@ -2,12 +2,15 @@
 --     lua child.lua STORE NOW GROUP CHOICE MODE FUSE COMMIT_BYTES
 -- Unless FUSE is 0, the process kills itself at that start or end of a transaction. MODE is once,
 -- earliest, follow, which ends once the file STORE.stop exists, or scan, in which FUSE counts only
--- while the scan of the readers of the customer "popular" is halfway.
+-- while the scan of the readers of the customer "popular" is halfway. It describes each commit in a
+-- line of STORE.commits.
 local Output = require "sediment.job.output"
+local cjson = require "cjson"
+local commits = require "view.model.commits"
 local scripts = require "view.model.scripts"
 
 local path, now, group, choice, mode = arg[1], tonumber(arg[2]), arg[3], arg[4], arg[5]
-local fuse, transact = tonumber(arg[6]), Output.transact
+local fuse = tonumber(arg[6])
 local pid = assert(io.open "/proc/self/stat"):read "*n"
 local options = { background = false, clock = function() return now end }
 local store = assert(require("sediment").open(path, options))
@@ -29,6 +32,13 @@ local function burn()
   if fuse == 0 then os.execute("kill -9 " .. pid) end
 end
 
+local described = assert(io.open(path .. ".commits", "w"))
+commits.watch(function()
+  assert(described:write(cjson.encode(commits.describe(store, group)), "\n"))
+  assert(described:flush())
+end)
+
+local transact = Output.transact
 function Output.transact(...)
   burn()
   transact(...)

@@ -1,4 +1,5 @@
 -- What can happen in a history of the model test. Each event is a function of the world.
+local Random = require "lifecycle.random"
 local World = require "view.model.world"
 local copy = require("lifecycle.model").copy
 local disk = require "disk"
@@ -74,6 +75,7 @@ end
 --- The backup may be of a job at work, and of another script.
 function events.restore(world)
   local rows
+  local first_cut = world.cuts.first
   if world:one_in(2) then
     rows = back_up(world)
   else
@@ -88,7 +90,7 @@ function events.restore(world)
   assert(world.store:close())
   local path = world.path
   assert(disk.run(("rm -rf '%s' && mv '%s.backup' '%s'"):format(path, path, path)) == 0)
-  world.store, world.rows = support.open(world.path), rows
+  world.store, world.rows, world.cuts.first = support.open(world.path), rows, first_cut
   if world:one_in(2) then events.write(world) end
   world:settle()
 end
@@ -122,7 +124,8 @@ local function must_stop(before, after)
   return false
 end
 
---- A changed script stops exactly if it fails on a row of the view, and going back repairs that.
+--- An edit fails if it fails on a row of the view, and otherwise only if it leaves a view nothing
+--- but failures. Going back repairs that.
 function events.bad_edit(world)
   world:settle()
   local old, at = world.choice, world:int(1, #scripts.CHOSEN)
@@ -130,6 +133,7 @@ function events.bad_edit(world)
   local name = scripts.CHOSEN[at]
   local is_bad = must_stop(oracle(world.rows, old)[name], oracle(world.rows, world.choice)[name])
   local has_stopped = world:run { may_stop = true }
+  is_bad = is_bad or has_stopped and world:has_emptied_view()
   assert(has_stopped == is_bad, ("%s to %s: %s"):format(old, world.choice, world.log))
   assert(world:is_complete() ~= has_stopped, "`complete` is wrong after an edit")
   world.choice = old
@@ -192,6 +196,7 @@ end
 -- ---- the views and their memos ----
 
 local function write_to_view(world)
+  world.is_tampered = true
   world:with_table(world:pick(VIEWS), function(view)
     local function some_key()
       return view:ceiling(world:pick { "", "1", "c", "o", "s", "x" }) or "none"
@@ -253,7 +258,7 @@ end
 function events.standby(world)
   world:settle()
   if world:one_in(2) then events.group(world) end
-  world:run { mode = "follow", meanwhile = function()
+  world:run { mode = "follow", tampers = true, meanwhile = function()
     local job = world:open_job()
     for _ = 1, 3 do
       world:write(world:int(1, 20))
@@ -276,13 +281,13 @@ end
 --- None of these events needs a restart. Each is checked before another rebuild can hide it.
 function events.live(world)
   world:settle()
-  local job = world:open_job()
-  for _, name in ipairs(LIVE) do
-    assert(job:run(0))
-    events[name](world)
-    catch_up(world, job)
-  end
-  assert(job:close())
+  world:with_job(function(job)
+    for _, name in ipairs(LIVE) do
+      assert(job:run(0))
+      events[name](world)
+      catch_up(world, job)
+    end
+  end)
 end
 
 --- The same for a job that is stopped meanwhile.
@@ -291,10 +296,33 @@ function events.absence(world)
   for _, name in ipairs { "weeks", "delete_records", world:pick(LIVE) } do
     events.write(world)
     events[name](world)
-    local job = world:open_job()
-    catch_up(world, job)
-    assert(job:close())
+    world:with_job(function(job) catch_up(world, job) end)
   end
+end
+
+--- Transactions commit between the calls of the functions, also while the job prepares a commit.
+--- Such traffic has no exception, so the check of the commits cannot pass for lack of any.
+function events.traffic(world)
+  world:settle()
+  local random, left = world.random, 0
+  world.random = Random.new(world:int(1, 1e6)) -- The number of calls must not affect later events.
+  local function interrupt()
+    if left == 0 or not world:one_in(12) then return end
+    left = left - 1
+    world:write(2)
+  end
+  local consistent, all = world:with_job(function(job)
+    assert(job:wait(60000))
+    for _ = 1, 20 do
+      left = 4
+      world:write(4)
+      assert(job:wait(60000))
+    end
+    left = 0
+    catch_up(world, job)
+  end, interrupt)
+  world.random = random
+  assert(consistent > all / 2, ("%d of %d commits are consistent"):format(consistent, all))
 end
 
 -- ---- a key with many readers ----

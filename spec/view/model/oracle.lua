@@ -14,7 +14,11 @@ end
 -- Returns what the row's function returns and emits, or nothing if it fails.
 local function call(tables, view, id)
   local emitted, argument = {}, { key = id }
-  function argument.get(_, name, key) return decoded(tables[name][key]) end
+  local changed = view.changed and scripts.reaches_typo(id) and view.changed
+  function argument.get(_, name, key)
+    assert(not (changed and key and changed[name .. "/" .. key]))
+    return decoded(tables[name][key])
+  end
   function argument.emit(_, ...)
     local parts = { ... }
     for i = 1, select("#", ...) do
@@ -23,7 +27,7 @@ local function call(tables, view, id)
     emitted[#emitted + 1] = { value = table.remove(parts), parts = parts }
   end
   local f = view.map or view.index or view.sum or view.collect
-  local ok, value = pcall(function() return f(decoded(tables[view.from][id]), argument) end)
+  local ok, value = pcall(function() return f(argument:get(view.from, id), argument) end)
   if ok then return value, emitted end
 end
 
@@ -59,9 +63,11 @@ local function compute(tables, view)
 end
 
 --- Returns for each view its canonical `values`, the set of its `failing` rows and groups, and the
---- set of the rows that are `contributing` to it.
-return function(rows, choice)
+--- set of the rows that are `contributing` to it. With `typo`, an edit of `typo.view` has failed,
+--- and a row that reaches the typo has no results if it reads a "TABLE/KEY" in `typo.changed`.
+return function(rows, choice, typo)
   local views, expected = scripts.new("", choice).views, {}
+  if typo then views[typo.view].changed = typo.changed end
   local tables = { orders = rows.orders, customers = rows.customers }
   for _, name in ipairs(scripts.VIEWS) do
     local results, failing, contributing = compute(tables, views[name])

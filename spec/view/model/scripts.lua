@@ -1,12 +1,15 @@
 -- The scripts of the model test. A *choice* has one letter for each of the views a to d, which
--- names its function. The views e and f read those.
+-- names its function. The views e and f read those. A small letter is the same function with a typo
+-- that only some rows reach. Further characters change nothing but the script's version.
 local canonical = require("view.fixture").canonical
 
 local scripts = {
   CHOSEN = { "a", "b", "c", "d" },
   VIEWS = { "a", "b", "c", "d", "e", "f" },
-  LETTERS = "ABCDEFGHIJKL", -- All but the typo.
+  LETTERS = "ABCDEFGHIJKL", -- All but those that make an edit fail.
   TYPO = "Z",
+  PLAIN_JOIN = "B",
+  RENAMED_JOIN = "M", -- The views e and f fail on its rows.
   FAILING_GROUPS = "K",
   JOINS = "BFIL", -- These read the customer of each order.
 }
@@ -70,20 +73,48 @@ local FUNCTIONS = {
   Z = { map = function(order) return order.cnets + 0 end },
 }
 
-function scripts.new(group, choice)
+FUNCTIONS.M = { with = WITH, map = function(order, view)
+  local row = FUNCTIONS.B.map(order, view)
+  return row and { renamed = row }
+end }
+
+local function known(row)
+  assert(type(row) ~= "table" or not row.renamed, "a renamed member")
+  return row
+end
+
+function scripts.reaches_typo(key) return key:byte(-1) % 3 > 0 end
+
+local function typo(key) assert(not scripts.reaches_typo(key), "a typo") end
+
+local function precede(declared, hook)
+  for _, kind in ipairs { "map", "index", "sum", "collect" } do
+    local f = declared[kind]
+    declared[kind] = f and function(row, view)
+      hook(view.key)
+      return f(row, view)
+    end
+  end
+end
+
+--- `on_call` precedes each call of a function.
+function scripts.new(group, choice, on_call)
   local views = {
     e = { from = "d", collect = function(row, view)
-      local text = canonical(row)
+      local text = canonical(known(row))
       view:emit(#text % 3, text)
     end },
     f = { from = "e", with = { "a" }, map = function(row, view)
-      return { n = #row, order = view:get("a", "o1"), customer = view:get("a", "c1") }
+      return { n = #row, order = known(view:get("a", "o1")), customer = view:get("a", "c1") }
     end },
   }
   for i, name in ipairs(scripts.CHOSEN) do
     views[name] = { from = "orders" }
-    for field, value in pairs(FUNCTIONS[choice:sub(i, i)]) do views[name][field] = value end
+    local letter = choice:sub(i, i)
+    for field, value in pairs(FUNCTIONS[letter:upper()]) do views[name][field] = value end
+    if letter:find "%l" then precede(views[name], typo) end
   end
+  for _, declared in pairs(on_call and views or {}) do precede(declared, on_call) end
   return { group = group, format = "json", schema = choice, views = views }
 end
 

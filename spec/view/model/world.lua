@@ -1,6 +1,8 @@
 -- One history of the model test: a store, the rows of its inputs, and the script of its job.
+local Cuts = require "view.model.cuts"
 local Random = require "lifecycle.random"
 local cjson = require "cjson"
+local commits = require "view.model.commits"
 local disk = require "disk"
 local fixture = require "view.fixture"
 local oracle = require "view.model.oracle"
@@ -8,6 +10,7 @@ local scripts = require "view.model.scripts"
 local support = require "support"
 
 local World = { HOUR = 3600 * 1000, INPUTS = { "orders", "customers" }, USUAL_BYTES = 1024 * 1024 }
+World.ANCHOR = "anchor1" -- No random write has this key, and it reaches each typo.
 World.__index = World
 
 local SMALL_BYTES = 600 -- Commits of that size split each long loop, so kills reach it.
@@ -17,7 +20,7 @@ local TAGS = { "x", "y", "xy", "x\0", "x\1y", "", "é" }
 function World.new(seed, counts)
   local self = setmetatable({
     random = Random.new(seed), counts = counts, store = fixture.begin(), path = fixture.path,
-    group = "g1", choice = "BDKI", rows = {}, log = "",
+    group = "g1", choice = "BDKI", rows = {}, log = "", cuts = Cuts.new(),
   }, World)
   for _, name in ipairs(World.INPUTS) do self:create(name) end
   return self
@@ -74,13 +77,48 @@ function World:set(tbl, name, key, text, ttl)
   if text then assert(tbl:put(key, text, { ttl = ttl })) else assert(tbl:delete(key)) end
 end
 
+--- Every function succeeds on this order.
+function World:put_good_order(key, customer)
+  local order = cjson.encode { customer = customer, cents = 12, tags = { "x" } }
+  self:with_table("orders", function(tbl) self:set(tbl, "orders", key, order) end)
+  self:with_table("customers", function(tbl)
+    self:set(tbl, "customers", customer, '{"region":"n","limit":1}')
+  end)
+end
+
+local function draw_write(self, name)
+  name = name or self:one_in(4) and "customers" or "orders"
+  local text = not self:one_in(4) and self:new_text(name) or nil
+  return name, self:new_key(name), text, self:one_in(6) and 2 * World.HOUR or nil
+end
+
+local function transact(self, tables, count)
+  support.now = support.now + 1
+  assert(self.store:transaction(function(tx)
+    for i = 1, count do
+      local name, key, text, ttl = draw_write(self, World.INPUTS[i])
+      local tbl = tables[name]
+      self.rows[name][key] = text and { text = text, deadline = ttl and support.now + ttl }
+      if text then tx:put(tbl, key, text, { ttl = ttl }) else tx:delete(tbl, key) end
+    end
+  end))
+end
+
+--- Makes plain writes, and transactions over both tables. A cut does not order plain writes to
+--- different partitions, so a transaction precedes each of them while a job is running.
 function World:write(count)
-  local tables = {}
+  local tables, may_be_plain = {}, false
   for _, name in ipairs(World.INPUTS) do tables[name] = assert(self.store:kv(name)) end
-  for _ = 1, count do
-    local name = self:one_in(4) and "customers" or "orders"
-    local text = not self:one_in(4) and self:new_text(name) or nil
-    self:set(tables[name], name, self:new_key(name), text, self:one_in(6) and 2 * World.HOUR or nil)
+  while count > 0 do
+    local size = may_be_plain and not self:one_in(8) and 1 or self:int(2, 6)
+    if size > 1 then
+      transact(self, tables, size)
+    else
+      local name, key, text, ttl = draw_write(self)
+      self:set(tables[name], name, key, text, ttl)
+    end
+    if self.is_running then self.cuts:add(self.rows) end
+    count, may_be_plain = count - size, size > 1 or not self.is_running
   end
   for _, tbl in pairs(tables) do assert(tbl:close()) end
 end
@@ -115,7 +153,43 @@ function World:edit(letters, at)
   self.choice = self.choice:sub(1, at - 1) .. letters:sub(i, i) .. self.choice:sub(at + 1)
 end
 
-function World:open_job() return assert(self.store:job(scripts.new(self.group, self.choice))) end
+function World:open_job(on_call)
+  return assert(self.store:job(scripts.new(self.group, self.choice, on_call)))
+end
+
+-- Checks the commits of one job, and returns how many were consistent. The job does not report an
+-- outside write to a view as an exception, so `is_tampered` excuses the commits around one.
+local function check_commits(self, list)
+  local count, last = 0, nil
+  for i, commit in ipairs(list) do
+    if commit.since then
+      local is_right = not last or (commit.since == last) == (list[i - 1].since ~= nil)
+      assert(is_right, "consistent_since must change after an exception, and only then")
+      count, last = count + 1, commit.since
+      if not commit.is_tampered then self.cuts:check(self.choice, commit.views) end
+    end
+  end
+  return count
+end
+
+--- Calls `f` with a job in this process. Returns the numbers of its consistent commits, and of all.
+function World:with_job(f, on_call)
+  local list = {}
+  local unwatch = commits.watch(function()
+    self.cuts:add(self.rows)
+    list[#list + 1] = commits.describe(self.store, self.group)
+    list[#list].is_tampered = self.is_tampered
+  end)
+  self.cuts:add(self.rows)
+  local job = self:open_job(on_call)
+  self.is_running = on_call ~= nil
+  local ok, raised = pcall(f, job)
+  local is_closed, message = job:close()
+  self.is_running = false
+  unwatch()
+  assert(ok and is_closed, raised or message)
+  return check_commits(self, list), #list
+end
 
 --- As a process sees it that takes no step.
 function World:is_complete()
@@ -135,18 +209,47 @@ local function start_child(self, how)
     self.group, self.choice, how.mode or "once", how.fuse or 0, commit_bytes, self.path)))
 end
 
+local function check_child_commits(self, is_tampered)
+  local list = {}
+  for line in disk.read(self.path .. ".commits"):gmatch "([^\n]*)\n" do
+    list[#list + 1] = cjson.decode(line)
+    list[#list].is_tampered = is_tampered
+  end
+  self:count("consistent commits", check_commits(self, list))
+end
+
+--- Whether the model has a view with failures and without rows.
+function World:has_emptied_view()
+  for _, view in pairs(oracle(self.rows, self.choice)) do
+    if next(view.failing) and not next(view.values) then return true end
+  end
+  return false
+end
+
 --- Runs the job on either Lua; child.lua describes `mode`, `fuse` and `commit_bytes`. It calls
---- `meanwhile(pid)`. Returns true if a changed script has stopped at a row. Unless `may_stop`, it
---- then accepts the failure.
+--- `meanwhile(pid)`. Returns true if an edit has failed. Unless `may_stop`, it then accepts the
+--- failure. `tampers` says that `meanwhile` writes to a view.
 function World:run(how)
+  local was_tampered = self.is_tampered or how.tampers
+  self.cuts:add(self.rows)
   local pipe = start_child(self, how)
   local pid = pipe:read "*l"
+  self.is_running = true
   local ok, raised = pcall(how.meanwhile or tostring, pid)
+  self.is_running = false
   if how.meanwhile then disk.write(self.path .. ".stop", "") end
   self.reported_failing = tonumber(pipe:read("*a"):match "done, failing (%d+)")
   pipe:close()
   self.log = disk.read(self.path .. ".log")
   if not ok then error(("%s\n%s"):format(raised, self.log), 0) end
+  check_child_commits(self, was_tampered)
+  if self.log:find "would empty" then
+    assert(how.mode == "earliest" and self:has_emptied_view(), self.log)
+    if how.may_stop then return true end
+    assert(not self.rows.orders[World.ANCHOR] or not self.rows.customers[World.ANCHOR], self.log)
+    self:put_good_order(World.ANCHOR, World.ANCHOR)
+    return self:run(how)
+  end
   if self.log:find "would remove this" then
     self:count "stops of a changed script"
     assert(how.mode ~= "earliest", self.log)
@@ -162,25 +265,18 @@ end
 
 -- ---- checking ----
 
-function World:contents(name)
-  local found = {}
-  self:with_table(name, function(tbl)
-    for key, text in tbl:pairs() do
-      local is_json, value = pcall(cjson.decode, text)
-      found[key] = is_json and fixture.canonical(value) or text
-    end
-  end)
-  return found
-end
+function World:contents(name) return commits.contents(self.store, name) end
 
 local function assert_same(what, expected, found)
-  for _, side in ipairs { expected, found } do
-    for key in pairs(side) do
-      if expected[key] ~= found[key] then
-        local message = "%s, key %q: expected %s, got %s"
-        error(message:format(what, key, tostring(expected[key]), tostring(found[key])), 0)
-      end
-    end
+  local difference = Cuts.difference(expected, found)
+  if difference then error(what .. ", " .. difference, 0) end
+end
+
+--- Compares the views with a result of the oracle.
+function World:check_values(expected)
+  for _, name in ipairs(scripts.VIEWS) do
+    assert_same(("view %s of %s"):format(name, self.choice), expected[name].values,
+      self:contents(name))
   end
 end
 
@@ -204,9 +300,9 @@ end
 --- Compares the views and their memos with the model, and the job's count if one is given.
 function World:check(reported_failing)
   local expected, failing = oracle(self.rows, self.choice), 0
+  self:check_values(expected)
+  self.is_tampered = false
   for _, name in ipairs(scripts.VIEWS) do
-    assert_same(("view %s of %s"):format(name, self.choice), expected[name].values,
-      self:contents(name))
     self:with_table(name .. ".memo", function(memo)
       failing = failing + check_memo(memo, name, expected[name], self.rows.orders)
     end)
