@@ -1,7 +1,9 @@
--- Histories in which every third step runs the views, since a mixed one has few such steps.
+-- Histories in which every third step runs the views, since an ordinary one has few such steps.
 local Random = require "lifecycle.random"
 local history = require "lifecycle.history"
 local operations = require "lifecycle.operations"
+local releases = require "releases"
+local script = require "lifecycle.script"
 
 local FIRST = tonumber(os.getenv "SEED") or jit and 101 or 1
 local SEEDS = tonumber(os.getenv "SEEDS") or 3
@@ -19,13 +21,58 @@ local function with_views(seed)
   return steps
 end
 
+-- Process 2 runs the last release, if the steps keep the argument `old`.
+local FAILED_EDITS = [[
+  create
+  put key=k2 process=2 old=true
+  put key=k3
+  put key=k4
+  views edit=typo
+  delete key=k2
+  views process=2
+  views process=2 edit=typo
+  delete key=k3
+  views edit=early_typo
+  views edit=typo
+  views process=2 edit=kind
+  heal]]
+
+-- Returns how often each event has happened.
+local function run(seed, steps)
+  local options = { counts = {} }
+  local fault = history.run(steps, options)
+  if fault then error(history.report(seed, history.shrink(steps, fault, options)), 0) end
+  return options.counts.events
+end
+
 describe("views among the other operations", function()
   for seed = FIRST, FIRST + SEEDS - 1 do
     it("equal the model, with the seed " .. seed, function()
-      local steps, options = with_views(seed), { counts = {} }
-      local fault = history.run(steps, options)
-      if fault then error(history.report(seed, history.shrink(steps, fault, options)), 0) end
-      assert.truthy(options.counts.events["views compared"])
+      local events = run(seed, with_views(seed))
+      assert.is_true(events["consistent views"] > events["views compared"] / 2)
     end)
   end
+
+  it("stay ready through failed edits, and lose their deleted rows", function()
+    local steps = script.parse((FAILED_EDITS:gsub(" old=true", "")))
+    assert.equal(4, run(0, steps)["failed edits of views"])
+  end)
+end)
+
+describe("views in mixed histories", function()
+  if not releases.build(releases.LAST) then
+    return pending("needs " .. releases.LAST .. " in the git history")
+  end
+
+  for seed = FIRST + SEEDS, FIRST + 2 * SEEDS - 1 do
+    it("equal the model, with the seed " .. seed, function()
+      assert.truthy(run(seed, history.mix(with_views(seed), seed))["views compared"])
+    end)
+  end
+
+  it("let each release end the other's failed edit", function()
+    local events = run(0, script.parse(FAILED_EDITS))
+    assert.equal(4, events["failed edits of views"])
+    assert.truthy(events["views run by the last release"])
+  end)
 end)

@@ -76,6 +76,18 @@ function shop.change(inputs, big, others, options)
   return assert(tbl:put(key, row, options))
 end
 
+--- Moves a customer to another region, and gives it two orders, in one transaction.
+function shop.transact(store, inputs, others, options)
+  local random = math.random
+  local of = customer(random(CUSTOMERS - 1))
+  return assert(store:transaction(function(tx)
+    tx:put(inputs.customers, of, { region = "r" .. random(REGIONS) })
+    for _ = 1, 2 do
+      tx:put(inputs.orders, "o" .. random(others), { customer = of, amount = random(99) })
+    end
+  end, options))
+end
+
 -- ---- the oracle ----
 
 local function shown(value)
@@ -100,11 +112,15 @@ local function add(sums, key, amount)
   sums[key] = { count = total.count + 1, sum = total.sum + amount }
 end
 
-local function expected_of(store, version)
+function shop.rows(store)
+  return { orders = rows_of(store, "orders"), customers = rows_of(store, "customers") }
+end
+
+local function expected_of(rows, version)
   local tuple, kind = require "sediment.format.tuple", version % 3
   local lines, spent, regions, varied, failing = {}, {}, {}, {}, 0
-  local customers = rows_of(store, "customers")
-  for id, order in pairs(rows_of(store, "orders")) do
+  local customers = rows.customers
+  for id, order in pairs(rows.orders) do
     local amount = order.amount and order.amount + version * (order.amount % 3)
     local of, region = order.customer, (customers[order.customer] or {}).region
     if amount then
@@ -121,10 +137,22 @@ local function expected_of(store, version)
   return { lines = lines, spent = spent, regions = regions, varied = varied }, failing
 end
 
+--- Returns what the views must be for the result of `shop.rows`, as one text.
+function shop.shown_model(rows, version) return shown((expected_of(rows, version))) end
+
+--- Returns the store's views in the same form.
+function shop.shown_views(store)
+  local views = {}
+  for _, name in ipairs { "lines", "spent", "regions", "varied" } do
+    views[name] = rows_of(store, name)
+  end
+  return shown(views)
+end
+
 --- Raises an error unless the views are that version's function of the store's current rows, and
 --- the job's statistics agree.
 function shop.check(store, version, stats)
-  local views, failing = expected_of(store, version)
+  local views, failing = expected_of(shop.rows(store), version)
   for name, expected in pairs(views) do
     local found = rows_of(store, name)
     for _, rows in ipairs { expected, found } do

@@ -1,9 +1,10 @@
 -- Views of the topics that all other steps change. Their script is edited between runs, and their
--- job is killed, or stays open during other steps. The last release only reads them.
+-- job is killed, or stays open during other steps. In a mixed history, both releases run it.
 local disk = require "disk"
 local draw = require "lifecycle.draw"
 local fault = require "lifecycle.fault"
 local model = require "lifecycle.model"
+local sorted_keys = require("lifecycle.script").sorted_keys
 
 local steps, remote = {}, {}
 
@@ -11,6 +12,7 @@ local FILE, VIEWS = "views.lua", { "view_joined", "view_grouped", "view_all" }
 local KINDS = { "sum", "collect", "index" }
 local EDITS = {
   "none", "none", "none", "suffix", "kind", "group", "earliest", "typo", "lost_view", "outside_put",
+  "early_typo", "early_typo",
 }
 
 local SCRIPT = [[
@@ -66,6 +68,10 @@ function remote.read_views(worker)
   return views
 end
 
+function remote.views_status(worker, request)
+  return worker.must(worker.store():group(request.group)).views
+end
+
 -- ---- the model ----
 
 local function grouped(kind, keys, values)
@@ -88,7 +94,7 @@ end
 local function expected(world, script)
   local values = model.values(world.stored.topics[script.from])
   local other = model.values(world.stored.topics[script.with]).k1 or ""
-  local keys, joined, all = require("lifecycle.script").sorted_keys(values), {}, {}
+  local keys, joined, all = sorted_keys(values), {}, {}
   for i, key in ipairs(keys) do
     local text = ("%s+%s+%d"):format(values[key], other, script.suffix)
     joined[key], all[i] = '"' .. text .. '"', key .. text
@@ -106,6 +112,20 @@ local function check(world, script, process)
     if got ~= wanted then fault(name .. " has %s, not %s", got, wanted) end
   end
   if world:worker(process).is_old then world:count("events", "views read by the last release") end
+end
+
+-- Views stay ready once they have been built, except in a failed edit of 0.7.0.
+local function check_status(world, step, script, is_complete)
+  local reader = step.reader or 1
+  if not world:has_release("0.8.0", reader) then return end
+  local status = world:call(reader, "views_status", { group = "views" .. script.group })
+  local must_be_ready = is_complete or world:has_release("0.8.0", step.process)
+  local is_right = (status.ready or not must_be_ready) and status.complete == is_complete
+  if not is_right or status.consistent_since and not is_complete then
+    local what = is_complete and "complete views" or "the views of a failed edit"
+    fault(what .. " are reported as %s", model.describe(status))
+  end
+  if status.consistent_since then world:count("events", "consistent views") end
 end
 
 -- ---- running the job ----
@@ -137,19 +157,47 @@ local function run(world, step, script, from, crash)
   end
   local request = { from = from, stays_open = step.stays_open }
   local stats = world:call(step.process, "run_views", request, { policy = may_fail }, crash)
-  if stats and not (stats.complete and stats.failing_rows == 0) then
+  if stats and not (stats.complete and stats.ready ~= false and stats.failing_rows == 0) then
     fault("the views are incomplete: %s", model.describe(stats))
+  end
+  if stats and world:worker(step.process).is_old then
+    world:count("events", "views run by the last release")
   end
   return stats
 end
 
-local function expect_stop(world, step, script)
+-- Returns whether the edit has failed.
+local function run_typo(world, step, script)
   local typo = model.copy(script)
   typo.decode = "decdoe"
   prepare(world, step, typo)
   local _, code = world:call(step.process, "run_views", {}, { script = true })
-  if not code then fault "a script with a typo has replaced the views" end
+  if not code then return false end
+  check_status(world, step, script, false)
+  world:count("events", "failed edits of views")
+  return true
+end
+
+local function expect_failure(world, step, script)
+  if not run_typo(world, step, script) then fault "a script with a typo has replaced the views" end
   check(world, script, step.reader or 1)
+end
+
+-- The edit comes before the job has read what other steps have done. It can compute no row, but
+-- must remove the deleted ones, also from the view of the view.
+local function fail_with_backlog(world, step, script, topic)
+  if not world:has_release("0.8.0", step.process) or can_lose_rows(world, step, script) then
+    return
+  end
+  run_typo(world, step, script)
+  local found, values, all = world:call(step.process, "read_views"), model.values(topic), {}
+  for i, key in ipairs(sorted_keys(found.view_joined)) do
+    if not values[key] then fault("a failed edit has kept the deleted row %s", key) end
+    all[i] = key .. found.view_joined[key]:sub(2, -2)
+  end
+  if found.view_all.all ~= (all[1] and '"' .. table.concat(all, " ") .. '"') then
+    fault("after a failed edit, view_all differs from its source: %s", model.describe(found))
+  end
 end
 
 local function edit_script(world, step, topic)
@@ -173,18 +221,25 @@ steps.views = {
   end,
   run = function(world, step, topic)
     if not world:has_release("0.7.0", step.process) then return "skipped" end
-    step.command = not world.is_old and step.command
     local script = edit_script(world, step, topic)
     if world.stored.has_views and (step.edit == "lost_view" or step.edit == "outside_put") then
       local request = { edit = step.edit, name = step.view or VIEWS[1], key = step.key }
       world:call(step.process, "disturb_view", request)
       world.stored.has_views = nil
     end
+    local source = script.group .. " " .. topic.name
+    if step.edit == "early_typo" and world.stored.views_source == source then
+      fail_with_backlog(world, step, script, topic)
+    end
+    world.stored.views_source = nil
     local from = step.edit == "earliest" and "earliest" or nil
     if not run(world, step, script, from, step.crash) then return end
-    world.stored.has_views = true
+    world.stored.has_views, world.stored.views_source = true, source
     check(world, script, step.reader or 1)
-    if step.edit == "typo" and next(model.values(topic)) then expect_stop(world, step, script) end
+    check_status(world, step, script, true)
+    if step.edit == "typo" and next(model.values(topic)) then
+      expect_failure(world, step, script)
+    end
     world:count("events", "views compared")
   end,
 }
