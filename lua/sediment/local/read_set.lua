@@ -5,6 +5,7 @@
 -- values needs no check.
 local IGNORED = require("sediment.table.rules.deadlines").IGNORED
 local core = require "sediment.core"
+local failures = require "sediment.table.update.failures"
 local position = require "sediment.topic.position"
 local partitioner = require "sediment.topic.partitioner"
 local steps = require "sediment.table.shared.update_steps"
@@ -37,30 +38,37 @@ local function read_table(tbl, keys)
   return versions
 end
 
-local function apply(reader, versions, p, to)
+local function visit_until(reader, to, visit)
   while true do
     local offset, key, text, timestamp, headers = reader:next()
     if not offset then return key == nil and reader:position() >= to end
     if offset >= to then return true end
-    local version = versions[key]
-    if version then
-      local may_lose = version.timestamp and (not text or timestamp < version.timestamp)
-      if version.partition ~= p or may_lose then return false end
-      version.text, version.deadline = text or false, headers and core.deadline(headers)
-      version.timestamp = version.timestamp and timestamp
-    end
+    if not visit(offset, key, text, timestamp, headers) then return false end
   end
 end
 
-local function bring_forward(tbl, versions, p, from, to)
+--- Calls `visit` with the results of reader:next for each record up to a cut. Returns false if that
+--- does, or if compaction may have removed one of the records in favor of a later one.
+---@type fun(tbl: table, p: integer, from: integer, to: integer, visit: function): boolean
+function read_set.replay(tbl, p, from, to, visit)
   if from >= to then return from == to end
   local reader = tbl.log.reader(tbl.topic, p, from, false)
-  if not reader then return false end
-  local is_applied = apply(reader, versions, p, to)
-  reader:close()
+  local is_visited = reader and failures.with_reader(reader, visit_until, to, visit)
   local start, log_end, purge_floor, cleaned_end = core.bounds(tbl.topic, p)
-  if not (is_applied and start) or start > from or cleaned_end > to then return false end
+  if not (is_visited and start) or start > from or cleaned_end > to then return false end
   return not position.is_purged(from, start, log_end, purge_floor)
+end
+
+local function bring_forward(tbl, versions, p, from, to)
+  return read_set.replay(tbl, p, from, to, function(_, key, text, timestamp, headers)
+    local version = versions[key]
+    if not version then return true end
+    local may_lose = version.timestamp and (not text or timestamp < version.timestamp)
+    if version.partition ~= p or may_lose then return false end
+    version.text, version.deadline = text or false, headers and core.deadline(headers)
+    version.timestamp = version.timestamp and timestamp
+    return true
+  end)
 end
 
 --- Updates the table. Returns the arguments of `buffer:read_from`, or nil, message, code.

@@ -37,10 +37,10 @@ end
 return function(job, saved, is_moved)
   local run = job.run
   local has_positions = not is_moved and run.from == nil
-  local action, reason = decide {
-    has_views = true, has_from = run.from ~= nil, is_moved = is_moved,
-    obstacle = run.views:open() or run.interruption or has_positions and find_obstacle(job, saved),
-  }
+  local facts = { has_views = true, has_from = run.from ~= nil, is_moved = is_moved }
+  facts.obstacle = run.views:open() or run.interruption
+  if has_positions then facts.obstacle = facts.obstacle or find_obstacle(job, saved) end
+  local action, reason = decide(facts)
   if reason then return start_again(run, reason, has_positions and saved) end
   return { action = action, saved = saved }
 end

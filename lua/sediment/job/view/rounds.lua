@@ -5,7 +5,7 @@
 ---@class sediment.view.observer
 ---@field ends fun(): sediment.job.offsets? of the inputs and the views
 ---@field has_reached fun(goal: sediment.job.offsets): boolean
----@field commit fun()
+---@field commit function
 ---@field status fun(): sediment.view.status? nil while no round may end
 ---@field trusts_cut? boolean a consistent commit ends all rounds, although it leaves a lag
 
