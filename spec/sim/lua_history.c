@@ -144,7 +144,7 @@ static lua_Integer run_history(const char *name, uint64_t seed) {
   srand48((long)seed);
   luaL_openlibs(L);
   lua_getglobal(L, "package");
-  lua_pushliteral(L, "lua/?.lua;lua/?/init.lua;spec/?.lua;spec/support/?.lua");
+  lua_pushliteral(L, "lua/?.lua;lua/?/init.lua;spec/?.lua;spec/support/?.lua;" LUA_PATH_DEFAULT);
   lua_setfield(L, -2, "path");
   lua_getfield(L, -1, "preload");
   lua_pushcfunction(L, luaopen_sediment_core);

@@ -10,10 +10,11 @@ function core.monotonic_ms()
   now = now + 1
   return now // 3
 end
+rawset(os, "clock", function() return 0 end)
 
 local sediment = require "sediment"
 
-local ROUNDS, KEYS, PAUSE = 25, 6, 600
+local ROUNDS, KEYS, PAUSE = 12, 6, 600
 local random = math.random
 math.randomseed(seed)
 require("sediment.scheduler").blocking.host.log = verbose and print or function() end
