@@ -127,7 +127,9 @@ bench-applications:  ## compare whole programs with SQLite and LMDB (ONLY=totals
 	@+sh tools/install-deps.sh bench && $(MAKE) $(PARALLEL) built application-peers
 	@for lua in '$(LUA54)' '$(LUAJIT)'; do (eval "$$(sh tools/env.sh "$$lua")"; \
 	  LUA_PATH="bench/?.lua;$$LUA_PATH" LUA_CPATH="build/bench/$$(sh tools/lua-kind.sh "$$lua")/?.so;$$LUA_CPATH" \
-	  "$$lua" bench/applications/init.lua build/bench/data/applications $(or $(ROUNDS),3) '$(ONLY)') || exit 1; done
+	  "$$lua" bench/applications/init.lua build/bench/data/applications $(or $(ROUNDS),3) '$(ONLY)') || exit 1; \
+	  "$$lua" bench/applications/live.lua build/bench/data/applications $(or $(ROUNDS),3) '$(ONLY)' \
+	    $(call commit_of,0.7.0) '$(CFLAGS)' || exit 1; done
 
 .PHONY: bench-transactions
 bench-transactions:  ## compare transactions with SQLite and LMDB

@@ -159,6 +159,7 @@ look_for_load() {
     header rocksdb/c.h || missing need librocksdb-dev 'a baseline of make bench-peers'
     header sqlite3.h || missing need libsqlite3-dev 'a baseline of make bench-peers'
     [ -x /usr/bin/time ] || missing need time 'measures memory in make bench-applications'
+    have strace || missing need strace 'counts syncs in make bench-applications'
     have javac || missing wish default-jdk-headless "runs Kafka's cleaner in make bench-core"
     have mvn || missing wish maven "fetches Kafka's jars"
     has_module luv || missing wish lua-luv 'an event loop in make bench-wakeups'

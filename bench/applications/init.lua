@@ -58,14 +58,16 @@ local function measure(application)
   return median(ours) * 1000, median(theirs) * 1000, median(ratios), usage
 end
 
+local chosen = {}
+for _, row in ipairs(ROWS) do chosen[#chosen + 1] = row[1]:find(only) and row or nil end
+if not chosen[1] then return end
+
 io.stdout:setvbuf "line"
 print(("%-48s%10s%10s%8s%9s"):format(arg[-1] .. ", CPU time", "ms", "against", "ratio", "at most"))
-for _, row in ipairs(ROWS) do
-  if row[1]:find(only) then
-    local ours, theirs, ratio, usage = measure(row[3])
-    local limit = has_jit and row.jit or row[4]
-    print(("%-48s%10.0f%10.0f%8.3f%9.2f%s"):format(row[1] .. ", against " .. row[2], ours, theirs,
-      ratio, limit, ratio > limit and "  SHORT" or ""))
-    if row.shows_usage then print("  " .. usage) end
-  end
+for _, row in ipairs(chosen) do
+  local ours, theirs, ratio, usage = measure(row[3])
+  local limit = has_jit and row.jit or row[4]
+  print(("%-48s%10.0f%10.0f%8.3f%9.2f%s"):format(row[1] .. ", against " .. row[2], ours, theirs,
+    ratio, limit, ratio > limit and "  SHORT" or ""))
+  if row.shows_usage then print("  " .. usage) end
 end
