@@ -65,7 +65,6 @@ struct sdm_fs {
   int (*share_range)(sdm_file *f, int64_t first, int64_t count);                /* a shared lock, without waiting; NULL on a simulated disk */
   int (*probe_lock)(sdm_file *f, int64_t first, int64_t count);                 /* the sdm_lock_mode that another descriptor holds there */
   int (*map)(sdm_file *f, size_t size, bool writable, void **out);              /* shared; may reach the disk at any time in any order */
-  int (*map_sync)(sdm_file *f, void *map, size_t size);
   void (*unmap)(sdm_fs *fs, void *map, size_t size);
 
   int (*path_info)(sdm_fs *fs, const char *path, sdm_file_info *out);          /* SDM_NOT_FOUND when missing */

@@ -236,10 +236,6 @@ static int posix_map(sdm_file *f, size_t size, bool writable, void **out) {
   return sdm_mapping_open(fd_of(f), f->path, sdm_directory_root(f->fs), size, writable, out);
 }
 
-static int posix_map_sync(sdm_file *f, void *map, size_t size) {
-  return msync(map, size, MS_SYNC) == 0 ? 0 : sync_failed("msync", f->path);
-}
-
 static void posix_unmap(sdm_fs *fs, void *map, size_t size) {
   (void)fs;
   sdm_mapping_close(map, size);
@@ -364,7 +360,7 @@ static int posix_boot_id(sdm_fs *fs, uint8_t id[SDM_BOOT_ID]) {
 static sdm_fs posix = {
   .open = posix_open, .close = posix_close_file, .read = posix_read, .write = posix_write, .sync = posix_sync, .truncate = posix_truncate,
   .allocate = posix_allocate, .info = posix_info, .set_modified = posix_set_modified, .lock = posix_lock, .map = posix_map,
-  .map_sync = posix_map_sync, .unmap = posix_unmap, .path_info = posix_path_info, .rename = posix_rename, .link = posix_link, .unlink = posix_unlink,
+  .unmap = posix_unmap, .path_info = posix_path_info, .rename = posix_rename, .link = posix_link, .unlink = posix_unlink,
   .make_dir = posix_make_dir, .remove_dir = posix_remove_dir, .list = posix_list, .sync_dir = posix_sync_dir,
   .boot_id = posix_boot_id, .quick_info = posix_quick_info, .share_range = posix_share_range, .probe_lock = posix_probe_lock, .descriptor = fd_of,
 };

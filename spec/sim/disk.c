@@ -361,11 +361,6 @@ static int sim_map(sdm_file *f, size_t size, bool writable, void **out) {
   return 0;
 }
 
-static int sim_map_sync(sdm_file *f, void *map, size_t size) {
-  (void)map, (void)size;
-  return sim_sync(f);
-}
-
 static void sim_unmap(sdm_fs *fs, void *map, size_t size) { (void)fs, (void)map, (void)size; }
 
 static int sim_path_info(sdm_fs *fs, const char *path, sdm_file_info *out) {
@@ -460,7 +455,7 @@ static int sim_boot_id(sdm_fs *fs, uint8_t id[SDM_BOOT_ID]) {
 
 static const sdm_fs table = {
   .open = sim_open, .close = sim_close, .read = sim_read, .write = sim_write, .sync = sim_sync, .truncate = sim_truncate,
-  .allocate = sim_allocate, .info = sim_info, .set_modified = sim_set_modified, .lock = sim_lock, .map = sim_map, .map_sync = sim_map_sync,
+  .allocate = sim_allocate, .info = sim_info, .set_modified = sim_set_modified, .lock = sim_lock, .map = sim_map,
   .unmap = sim_unmap, .path_info = sim_path_info, .rename = sim_rename, .link = sim_link, .unlink = sim_unlink, .make_dir = sim_make_dir,
   .remove_dir = sim_remove_dir, .list = sim_list, .sync_dir = sim_sync_dir, .boot_id = sim_boot_id,
   .quick_info = sim_info, .probe_lock = sim_probe_lock,
