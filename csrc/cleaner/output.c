@@ -2,15 +2,10 @@
 
 #include <string.h>
 
-#include "base/mem.h"
-
 enum { WRITE_BYTES = 1 << 20 };
 
 static int open_file(sdm_output *o, sdm_file_kind kind, sdm_file **out) {
-  char *path = sdm_segment_path(o->log->dir, o->base_offset, kind, SDM_CLEANED);
-  int rc = path ? o->log->fs->open(o->log->fs, path, SDM_OPEN_WRITE | SDM_OPEN_CREATE | SDM_OPEN_FRESH, out) : sdm_no_memory();
-  sdm_free(path);
-  return rc;
+  return sdm_segment_path_open(o->log->fs, o->log->dir, o->base_offset, kind, SDM_CLEANED, SDM_OPEN_WRITE | SDM_OPEN_CREATE | SDM_OPEN_FRESH, out);
 }
 
 int sdm_output_open(sdm_output *o, sdm_log *l, int64_t base_offset, const sdm_log_config *cfg) {

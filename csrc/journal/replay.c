@@ -129,17 +129,10 @@ void sdm_replay_free(sdm_replay *r) {
 
 /* ---- one partition ---- */
 
-static int remove_file(sdm_fs *fs, const char *dir, int64_t base, sdm_file_kind kind) {
-  char *path = sdm_segment_path(dir, base, kind, "");
-  int rc = path ? fs->unlink(fs, path) : sdm_no_memory();
-  sdm_free(path);
-  return rc;
-}
-
 /* Recovery rebuilds them. No flush has synced these, and they may describe a longer file. */
 static int remove_indexes(sdm_fs *fs, const char *dir, int64_t base) {
-  int rc = remove_file(fs, dir, base, SDM_FILE_INDEX);
-  return rc == 0 ? remove_file(fs, dir, base, SDM_FILE_TIMEINDEX) : rc;
+  int rc = sdm_segment_path_unlink(fs, dir, base, SDM_FILE_INDEX, "");
+  return rc == 0 ? sdm_segment_path_unlink(fs, dir, base, SDM_FILE_TIMEINDEX, "") : rc;
 }
 
 /* Cuts a segment at `position`, and puts the batches there. It is created only for those. */
@@ -147,12 +140,11 @@ static int rewrite_tail(sdm_fs *fs, const char *dir, int64_t base, int64_t posit
                         const sdm_buf *batches) {
   sdm_file *f = NULL;
   sdm_file_info info = {0};
-  char *path = sdm_segment_path(dir, base, SDM_FILE_LOG, "");
   int flags = SDM_OPEN_WRITE | (batches->size > 0 ? SDM_OPEN_CREATE : 0);
-  int rc = path ? fs->open(fs, path, flags, &f) : sdm_no_memory();
-  sdm_free(path);
+  int rc = sdm_segment_path_open(fs, dir, base, SDM_FILE_LOG, "", flags, &f);
   if (rc < 0) return rc == SDM_NOT_FOUND ? 0 : rc;
-  rc = remove_file(fs, dir, base, SDM_FILE_DIGEST); /* It may vouch for more than the disk has. */
+  /* The digest may vouch for more than the disk has. */
+  rc = sdm_segment_path_unlink(fs, dir, base, SDM_FILE_DIGEST, "");
   if (rc == 0) rc = fs->sync_dir(fs, dir, NULL);
   if (rc == 0) rc = fs->info(f, &info);
   if (rc == 0 && info.size > position) rc = fs->truncate(f, position);
@@ -173,7 +165,7 @@ static int remove_later_segments(sdm_fs *fs, const char *dir, const sdm_journal_
     const char *suffix;
     if (sdm_segment_name_decode(names.items[i], &base, &kind, &suffix) < 0 || *suffix) continue;
     has_next = has_next || (base == mark->end && kind == SDM_FILE_LOG);
-    if (base > mark->end) rc = remove_file(fs, dir, base, kind);
+    if (base > mark->end) rc = sdm_segment_path_unlink(fs, dir, base, kind, "");
   }
   sdm_names_clear(&names);
   return rc < 0 ? rc : has_next;

@@ -52,9 +52,7 @@ static int add_buffer(salvage *v, const sdm_replay *r) {
 /* ---- one partition ---- */
 
 static int open_segment(sdm_fs *fs, const char *dir, int64_t base, sdm_file **out) {
-  char *path = sdm_segment_path(dir, base, SDM_FILE_LOG, "");
-  int rc = path ? fs->open(fs, path, SDM_OPEN_WRITE, out) : sdm_no_memory();
-  sdm_free(path);
+  int rc = sdm_segment_path_open(fs, dir, base, SDM_FILE_LOG, "", SDM_OPEN_WRITE, out);
   return rc == SDM_NOT_FOUND ? UNPROVEN : rc;
 }
 

@@ -63,10 +63,7 @@ int sdm_retired_find(sdm_log *l, int64_t offset, sdm_segment **out, int64_t *nex
 
 static bool is_there(sdm_log *l, int64_t base, sdm_file_kind kind, const char *suffix) {
   sdm_file_info info;
-  char *path = sdm_segment_path(l->dir, base, kind, suffix);
-  bool there = path && l->fs->path_info(l->fs, path, &info) == 0;
-  sdm_free(path);
-  return there;
+  return sdm_segment_path_info(l->fs, l->dir, base, kind, suffix, &info) == 0;
 }
 
 /* Returns 1 if the time did not take effect, as on a file of another user. */
@@ -129,9 +126,7 @@ int sdm_retire(sdm_log *l, sdm_segment *s, int64_t now) {
 /* A time that is still to come is of a clock that ran ahead and was set right: the wait begins now. */
 static int unlink_if_due(sdm_log *l, int64_t base, int64_t now, int64_t before, int64_t *segments, int64_t *oldest) {
   sdm_file_info info;
-  char *path = sdm_segment_path(l->dir, base, SDM_FILE_TIMEINDEX, ".deleted");
-  int rc = path ? l->fs->path_info(l->fs, path, &info) : sdm_no_memory();
-  sdm_free(path);
+  int rc = sdm_segment_path_info(l->fs, l->dir, base, SDM_FILE_TIMEINDEX, ".deleted", &info);
   bool remains = rc == SDM_NOT_FOUND;      /* of one that was lost, or that went half-way: nobody needs them */
   if (remains && is_there(l, base, SDM_FILE_TIMEINDEX, "")) return 0;        /* it is just going: its .log is renamed first */
   if (rc < 0 && !remains) return rc;

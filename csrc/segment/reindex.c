@@ -1,5 +1,4 @@
 /* Making a segment's indexes from its log. The log is the truth; what the indexes said before does not matter. */
-#include "base/mem.h"
 #include "segment/index_builder.h"
 #include "segment/reindex.h"
 #include "segment/segment_digest.h"
@@ -37,10 +36,7 @@ static int scan(sdm_walk *w, sdm_index_builder *build, sdm_scan_result *r) {
 
 static int store(sdm_segment *s, sdm_file_kind kind, const sdm_buf *b) {
   sdm_file *f;
-  char *path = sdm_segment_path(s->dir, s->base_offset, kind, "");
-  if (!path) return sdm_no_memory();
-  int rc = s->fs->open(s->fs, path, SDM_OPEN_WRITE | SDM_OPEN_CREATE | SDM_OPEN_FRESH, &f);
-  sdm_free(path);
+  int rc = sdm_segment_path_open(s->fs, s->dir, s->base_offset, kind, "", SDM_OPEN_WRITE | SDM_OPEN_CREATE | SDM_OPEN_FRESH, &f);
   if (rc < 0) return rc;
   rc = s->fs->write(f, b->data, b->size, 0);
   s->fs->close(f);

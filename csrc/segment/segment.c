@@ -24,6 +24,30 @@ char *sdm_segment_path(const char *dir, int64_t base_offset, sdm_file_kind kind,
   return path;
 }
 
+int sdm_segment_path_open(sdm_fs *fs, const char *dir, int64_t base_offset, sdm_file_kind kind,
+                          const char *suffix, int flags, sdm_file **out) {
+  char *path = sdm_segment_path(dir, base_offset, kind, suffix);
+  int rc = path ? fs->open(fs, path, flags, out) : sdm_no_memory();
+  sdm_free(path);
+  return rc;
+}
+
+int sdm_segment_path_info(sdm_fs *fs, const char *dir, int64_t base_offset, sdm_file_kind kind,
+                          const char *suffix, sdm_file_info *out) {
+  char *path = sdm_segment_path(dir, base_offset, kind, suffix);
+  int rc = path ? fs->path_info(fs, path, out) : sdm_no_memory();
+  sdm_free(path);
+  return rc;
+}
+
+int sdm_segment_path_unlink(sdm_fs *fs, const char *dir, int64_t base_offset, sdm_file_kind kind,
+                            const char *suffix) {
+  char *path = sdm_segment_path(dir, base_offset, kind, suffix);
+  int rc = path ? fs->unlink(fs, path) : sdm_no_memory();
+  sdm_free(path);
+  return rc;
+}
+
 int sdm_segment_name_decode(const char *name, int64_t *base_offset, sdm_file_kind *kind, const char **suffix) {
   uint64_t base = 0;
   for (int i = 0; i < 20; i++) {
@@ -64,10 +88,8 @@ static sdm_segment *new_segment(sdm_fs *fs, const char *dir, int64_t base_offset
 }
 
 static int open_named(sdm_fs *fs, const char *dir, int64_t base_offset, const char *suffix, bool writable, sdm_segment **out) {
-  char *path = sdm_segment_path(dir, base_offset, SDM_FILE_LOG, suffix);
   sdm_file_info info;
-  int rc = path ? fs->path_info(fs, path, &info) : sdm_no_memory();
-  sdm_free(path);
+  int rc = sdm_segment_path_info(fs, dir, base_offset, SDM_FILE_LOG, suffix, &info);
   if (rc < 0) return rc;
   sdm_segment *s = new_segment(fs, dir, base_offset, writable);
   if (!s) return sdm_no_memory();
@@ -111,10 +133,7 @@ int sdm_segment_open_as(sdm_fs *fs, const char *dir, int64_t base_offset, const 
 
 /* Not SDM_OPEN_FRESH: once a file was truncated to zero, ext4 writes all of it back in close(), which would stall the next roll. */
 static int create_file(sdm_segment *s, sdm_file_kind kind) {
-  char *path = sdm_segment_path(s->dir, s->base_offset, kind, "");
-  int rc = path ? s->fs->open(s->fs, path, SDM_OPEN_WRITE | SDM_OPEN_CREATE, &s->files[kind]) : sdm_no_memory();
-  sdm_free(path);
-  return rc;
+  return sdm_segment_path_open(s->fs, s->dir, s->base_offset, kind, "", SDM_OPEN_WRITE | SDM_OPEN_CREATE, &s->files[kind]);
 }
 
 int sdm_segment_create(sdm_fs *fs, const char *dir, int64_t base_offset, int64_t now_ms, sdm_segment **out) {
@@ -181,11 +200,7 @@ void sdm_segment_unref(sdm_segment *s) {
 }
 
 static int open_file(sdm_segment *s, sdm_file_kind kind, sdm_file **out) {
-  char *path = sdm_segment_path(s->dir, s->base_offset, kind, s->suffix);
-  if (!path) return sdm_no_memory();
-  int rc = s->fs->open(s->fs, path, s->writable ? SDM_OPEN_WRITE : SDM_OPEN_READ, out);
-  sdm_free(path);
-  return rc;
+  return sdm_segment_path_open(s->fs, s->dir, s->base_offset, kind, s->suffix, s->writable ? SDM_OPEN_WRITE : SDM_OPEN_READ, out);
 }
 
 static int replaced(const sdm_segment *s) { return sdm_fail(SDM_NOT_FOUND, "the segment at offset %lld was replaced during verification", (long long)s->base_offset); }
@@ -270,10 +285,7 @@ static int read_key(sdm_file *f, size_t entry_size, int64_t base_offset, int64_t
 
 int64_t sdm_segment_file_size(sdm_segment *s, sdm_file_kind kind) {
   sdm_file_info info;
-  char *path = sdm_segment_path(s->dir, s->base_offset, kind, s->suffix);
-  int64_t size = path && s->fs->path_info(s->fs, path, &info) == 0 ? info.size : 0;
-  sdm_free(path);
-  return size;
+  return sdm_segment_path_info(s->fs, s->dir, s->base_offset, kind, s->suffix, &info) == 0 ? info.size : 0;
 }
 
 /* Finds the last entry with key <= target; 1 and the entry, 0 when there is none. */
@@ -309,9 +321,7 @@ bool sdm_segment_places(const sdm_segment *s, const sdm_batch *b, int64_t expect
 /* Not the file that may be open already: of a segment that was replaced meanwhile that is another's. */
 static bool last_entry(sdm_segment *s, sdm_file_kind kind, size_t entry_size, uint8_t *entry) {
   sdm_file *f;
-  char *path = sdm_segment_path(s->dir, s->base_offset, kind, s->suffix);
-  int rc = path ? s->fs->open(s->fs, path, SDM_OPEN_READ, &f) : SDM_NO_MEMORY;
-  sdm_free(path);
+  int rc = sdm_segment_path_open(s->fs, s->dir, s->base_offset, kind, s->suffix, SDM_OPEN_READ, &f);
   if (rc < 0) return false;
   rc = floor_entry(f, entry_size, s->base_offset, INT64_MAX, entry);
   s->fs->close(f);

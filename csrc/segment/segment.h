@@ -49,6 +49,12 @@ static inline bool sdm_segment_is_remote(const sdm_segment *s) { return s->relea
 
 /* "DIR/00000000000000000042.log" + suffix ("", ".deleted", ".cleaned", ".swap"); a fresh string, NULL when memory is short. */
 char *sdm_segment_path(const char *dir, int64_t base_offset, sdm_file_kind kind, const char *suffix);
+int sdm_segment_path_open(sdm_fs *fs, const char *dir, int64_t base_offset, sdm_file_kind kind,
+                          const char *suffix, int flags, sdm_file **out);
+int sdm_segment_path_info(sdm_fs *fs, const char *dir, int64_t base_offset, sdm_file_kind kind,
+                          const char *suffix, sdm_file_info *out);
+int sdm_segment_path_unlink(sdm_fs *fs, const char *dir, int64_t base_offset, sdm_file_kind kind,
+                            const char *suffix);
 
 /* Splits a file name: 0 and base offset, kind and suffix (pointing into the name); -1 when it is not a segment's file. Kafka's .snapshot is none. */
 int sdm_segment_name_decode(const char *name, int64_t *base_offset, sdm_file_kind *kind, const char **suffix);

@@ -117,18 +117,14 @@ static void ask_again(sdm_segment *s) {
 }
 
 int sdm_segment_digest_drop(sdm_segment *s) {
-  char *path = sdm_segment_path(s->dir, s->base_offset, SDM_FILE_DIGEST, s->suffix);
-  int rc = path ? s->fs->unlink(s->fs, path) : sdm_no_memory();
-  sdm_free(path);
+  int rc = sdm_segment_path_unlink(s->fs, s->dir, s->base_offset, SDM_FILE_DIGEST, s->suffix);
   ask_again(s);
   return rc;
 }
 
 static int store(sdm_segment *s, const sdm_buf *bytes, const char *suffix) {
   sdm_file *f;
-  char *path = sdm_segment_path(s->dir, s->base_offset, SDM_FILE_DIGEST, suffix);
-  int rc = path ? s->fs->open(s->fs, path, SDM_OPEN_WRITE | SDM_OPEN_CREATE | SDM_OPEN_FRESH, &f) : sdm_no_memory();
-  sdm_free(path);
+  int rc = sdm_segment_path_open(s->fs, s->dir, s->base_offset, SDM_FILE_DIGEST, suffix, SDM_OPEN_WRITE | SDM_OPEN_CREATE | SDM_OPEN_FRESH, &f);
   if (rc < 0) return rc;
   rc = s->fs->write(f, bytes->data, bytes->size, 0);
   s->fs->close(f);

@@ -42,13 +42,11 @@ bool sdm_swap_read(sdm_fs *fs, const char *dir, int64_t *from, int64_t *to) {
 /* ---- an unfinished one ---- */
 
 static int next_offset_of(sdm_fs *fs, const char *dir, int64_t base, int64_t *next) {
-  char *path = sdm_segment_path(dir, base, SDM_FILE_LOG, ".swap");
   sdm_file *f = NULL;
   sdm_file_info info;
   sdm_scanner scan = {0};
   sdm_batch b;
-  int rc = path ? fs->open(fs, path, SDM_OPEN_READ, &f) : sdm_no_memory();
-  sdm_free(path);
+  int rc = sdm_segment_path_open(fs, dir, base, SDM_FILE_LOG, ".swap", SDM_OPEN_READ, &f);
   if (rc < 0) return rc;
   rc = fs->info(f, &info);
   if (rc == 0) {

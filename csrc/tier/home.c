@@ -70,11 +70,9 @@ static int examine_partition(sdm_fs *fs, const char *dir, evidence *e) {
   int rc = sdm_manifest_read(fs, dir, &m);
   for (size_t i = 0; rc >= 0 && i < m.count; i++) {
     sdm_file_info info;
-    char *path = sdm_segment_path(dir, m.segments[i].base_offset, SDM_FILE_LOG, "");
-    rc = path ? fs->path_info(fs, path, &info) : sdm_no_memory();
+    rc = sdm_segment_path_info(fs, dir, m.segments[i].base_offset, SDM_FILE_LOG, "", &info);
     if (rc == 0) ++*((int64_t)info.inode == m.segments[i].inode ? &e->originals : &e->copies);
     if (rc == SDM_NOT_FOUND) rc = 0;
-    sdm_free(path);
   }
   sdm_manifest_free(&m);
   return rc < 0 && rc != SDM_CORRUPT ? rc : 0;

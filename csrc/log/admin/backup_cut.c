@@ -20,11 +20,9 @@ typedef struct tail {
 } tail;
 
 static int open_last(tail *t) {
-  char *path = sdm_segment_path(t->copy->dir, t->copy->done.active_base, SDM_FILE_LOG, "");
   int flags = SDM_OPEN_WRITE | SDM_OPEN_CREATE;
-  int rc = path ? t->fs->open(t->fs, path, flags, &t->file) : sdm_no_memory();
-  sdm_free(path);
-  return rc;
+  return sdm_segment_path_open(t->fs, t->copy->dir, t->copy->done.active_base, SDM_FILE_LOG, "",
+                               flags, &t->file);
 }
 
 static int close_last(tail *t) {

@@ -93,9 +93,8 @@ void sdm_parts_abort(sdm_control *c, uint64_t number) {
 static int remove_batches(sdm_log *l) {
   const sdm_end *e = sdm_control_end(l->control);
   sdm_file *f = NULL;
-  char *path = sdm_segment_path(l->dir, e->active_base, SDM_FILE_LOG, "");
-  int rc = path ? l->fs->open(l->fs, path, SDM_OPEN_WRITE, &f) : sdm_no_memory();
-  sdm_free(path);
+  int rc =
+      sdm_segment_path_open(l->fs, l->dir, e->active_base, SDM_FILE_LOG, "", SDM_OPEN_WRITE, &f);
   if (rc < 0) return rc == SDM_NOT_FOUND ? 0 : rc;
   sdm_file_info info;
   rc = l->fs->info(f, &info);

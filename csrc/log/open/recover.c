@@ -347,9 +347,7 @@ static void forget_unfinished_roll(recovery *r) {
   const sdm_end *page = sdm_control_end(r->before);
   sdm_file_info info;
   while (r->same_boot && r->count > 1 && r->bases[r->count - 1] > page->active_base) {
-    char *path = sdm_segment_path(r->log->dir, r->bases[r->count - 1], SDM_FILE_LOG, "");
-    bool empty = path && r->log->fs->path_info(r->log->fs, path, &info) == 0 && info.size == 0;
-    sdm_free(path);
+    bool empty = sdm_segment_path_info(r->log->fs, r->log->dir, r->bases[r->count - 1], SDM_FILE_LOG, "", &info) == 0 && info.size == 0;
     if (!empty || sdm_segment_unlink(r->log->fs, r->log->dir, r->bases[r->count - 1], "") < 0) return;
     r->count--;
   }

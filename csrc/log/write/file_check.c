@@ -1,15 +1,12 @@
 #include "log/write/file_check.h"
 
-#include "base/mem.h"
 #include "log/state.h"
 
 int sdm_log_check_segment(sdm_log *l, int64_t size) {
   sdm_file_info info = {0};
   int rc = sdm_log_check_page(l); /* `size` was read from it. */
   if (rc < 0) return rc;
-  char *path = sdm_segment_path(l->dir, l->active->base_offset, SDM_FILE_LOG, "");
-  rc = path ? l->fs->path_info(l->fs, path, &info) : sdm_no_memory();
-  sdm_free(path);
+  rc = sdm_segment_path_info(l->fs, l->dir, l->active->base_offset, SDM_FILE_LOG, "", &info);
   if (rc < 0 && rc != SDM_NOT_FOUND) return rc;
   if (rc == 0 && info.inode == l->active->inode && info.size >= size) return 0;
   atomic_store(&l->control->failed, SDM_NOT_FOUND);
