@@ -50,11 +50,7 @@ int sdm_folder_check_unused(sdm_fs *fs, const char *dir) {
 /* A user may have moved another partition here since the crash. */
 int sdm_creation_intent_find(const sdm_env *env, const char *dir) {
   char text[TEXT_MAX + 1] = "";
-  sdm_file *f;
-  int rc = sdm_fs_open_in(env->fs, env->root, NAME, SDM_OPEN_READ, &f);
-  if (rc < 0) return rc;
-  rc = env->fs->read(f, text, TEXT_MAX, 0, &(size_t){0});
-  env->fs->close(f);
+  int rc = sdm_fs_read_start(env->fs, env->root, NAME, text, TEXT_MAX, &(size_t){0});
   if (rc < 0) return rc;
   if (sdm_fs_info_in(env->fs, dir, SDM_STATE_NAME, &(sdm_file_info){0}) == 0) return SDM_NOT_FOUND;
   return covers(text, strrchr(dir, '/') + 1) ? sdm_folder_check_unused(env->fs, dir)

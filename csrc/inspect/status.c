@@ -7,22 +7,14 @@
 #include "os/page_layout.h"
 
 static bool read_page(sdm_fs *fs, const char *directory, void *page, size_t size) {
-  sdm_file *f;
   size_t got = 0;
-  if (sdm_fs_open_in(fs, directory, SDM_CONTROL_NAME, SDM_OPEN_READ, &f) < 0) return false;
-  int rc = fs->read(f, page, size, 0, &got);
-  fs->close(f);
+  int rc = sdm_fs_read_start(fs, directory, SDM_CONTROL_NAME, page, size, &got);
   return rc == 0 && got == size;
 }
 
 /* A new descriptor also sees the locks of this process. */
 static bool is_locked(sdm_store *s, int64_t byte, sdm_lock_mode mode) {
-  sdm_fs *fs = s->env.fs;
-  sdm_file *f;
-  if (sdm_fs_open_in(fs, s->env.root, SDM_LOCK_NAME, SDM_OPEN_READ, &f) < 0) return false;
-  bool locked = fs->probe_lock(f, byte, 1) == (int)mode;
-  fs->close(f);
-  return locked;
+  return sdm_fs_probe_lock_in(s->env.fs, s->env.root, SDM_LOCK_NAME, byte) == (int)mode;
 }
 
 static bool is_live(sdm_store *s, int64_t ticket) {

@@ -21,13 +21,10 @@ typedef struct salvage {
 } salvage;
 
 static int read_page(sdm_fs *fs, const char *dir, const char *name, void *out, size_t size) {
-  sdm_file *f = NULL;
   size_t got = 0;
-  int rc = sdm_fs_open_in(fs, dir, name, SDM_OPEN_READ, &f);
+  int rc = sdm_fs_read_start(fs, dir, name, out, size, &got);
   if (rc < 0) return rc == SDM_NOT_FOUND ? UNPROVEN : rc;
-  rc = fs->read(f, out, size, 0, &got);
-  fs->close(f);
-  return rc < 0 ? rc : got == size ? 0 : UNPROVEN;
+  return got == size ? 0 : UNPROVEN;
 }
 
 /* A page with another seed describes an earlier or a later file. */

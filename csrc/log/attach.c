@@ -17,19 +17,12 @@ typedef struct root_header {
 
 /* The lock is exclusive while the first writer is still resetting the root page. */
 static bool has_live_writer(sdm_fs *fs, const char *root) {
-  sdm_file *f;
-  if (sdm_fs_open_in(fs, root, SDM_LOCK_NAME, SDM_OPEN_READ, &f) < 0) return false;
-  bool live = fs->probe_lock(f, SDM_BYTE_ALIVE, 1) == SDM_LOCK_SHARED;
-  fs->close(f);
-  return live;
+  return sdm_fs_probe_lock_in(fs, root, SDM_LOCK_NAME, SDM_BYTE_ALIVE) == SDM_LOCK_SHARED;
 }
 
 static bool read_root_header(sdm_fs *fs, const char *root, root_header *out) {
-  sdm_file *f;
   size_t got = 0;
-  if (sdm_fs_open_in(fs, root, SDM_CONTROL_NAME, SDM_OPEN_READ, &f) < 0) return false;
-  int rc = fs->read(f, out, sizeof *out, 0, &got);
-  fs->close(f);
+  int rc = sdm_fs_read_start(fs, root, SDM_CONTROL_NAME, out, sizeof *out, &got);
   return rc == 0 && got == sizeof *out && out->incarnation != 0 &&
          memcmp(out->magic, SDM_STORE_PAGE_MAGIC, sizeof out->magic) == 0;
 }

@@ -20,11 +20,8 @@ static void read_appended(sdm_control *c, sdm_log_counters *out) {
 }
 
 static bool read_page(sdm_log *l, sdm_control *out) {
-  sdm_file *f;
   size_t got = 0;
-  if (sdm_fs_open_in(l->fs, l->dir, SDM_CONTROL_NAME, SDM_OPEN_READ, &f) < 0) return false;
-  int rc = l->fs->read(f, out, sizeof *out, 0, &got);
-  l->fs->close(f);
+  int rc = sdm_fs_read_start(l->fs, l->dir, SDM_CONTROL_NAME, out, sizeof *out, &got);
   return rc == 0 && got == sizeof *out && sdm_control_valid(out, out->boot_id);
 }
 

@@ -35,6 +35,25 @@ int sdm_fs_unlink_in(sdm_fs *fs, const char *dir, const char *name) {
   return rc;
 }
 
+int sdm_fs_read_start(sdm_fs *fs, const char *dir, const char *name, void *bytes, size_t size,
+                      size_t *got) {
+  sdm_file *f;
+  int rc = sdm_fs_open_in(fs, dir, name, SDM_OPEN_READ, &f);
+  if (rc < 0) return rc;
+  rc = fs->read(f, bytes, size, 0, got);
+  fs->close(f);
+  return rc;
+}
+
+int sdm_fs_probe_lock_in(sdm_fs *fs, const char *dir, const char *name, int64_t byte) {
+  sdm_file *f;
+  int rc = sdm_fs_open_in(fs, dir, name, SDM_OPEN_READ, &f);
+  if (rc < 0) return rc;
+  rc = fs->probe_lock(f, byte, 1);
+  fs->close(f);
+  return rc;
+}
+
 void sdm_fs_remove_scratch(sdm_fs *fs, const char *dir) {
   sdm_names names = {0};
   if (!fs->directory || fs->list(fs, dir, &names) < 0) return;

@@ -111,6 +111,9 @@ void sdm_fs_remove_scratch(sdm_fs *fs, const char *dir);   /* those that crashed
 int sdm_fs_open_in(sdm_fs *fs, const char *dir, const char *name, int flags, sdm_file **out);
 int sdm_fs_info_in(sdm_fs *fs, const char *dir, const char *name, sdm_file_info *out);
 int sdm_fs_unlink_in(sdm_fs *fs, const char *dir, const char *name);
+int sdm_fs_read_start(sdm_fs *fs, const char *dir, const char *name, void *bytes, size_t size,
+                      size_t *got);
+int sdm_fs_probe_lock_in(sdm_fs *fs, const char *dir, const char *name, int64_t byte);
 /* The size of a file that was just opened, without a system call if opening has found it. */
 int sdm_file_opened_size(sdm_fs *fs, sdm_file *f, int64_t *size);
 /* Returns the end of the hole at `position`, or `position` if there is none or it is unknown. */

@@ -2,7 +2,6 @@
 
 #include <string.h>
 
-#include "base/mem.h"
 #include "segment/segment.h"
 #include "segment/swap_note.h"
 
@@ -14,11 +13,8 @@ int sdm_no_directory(const char *path) {
 static int has_entries(sdm_fs *fs, const char *dir, const char *name) {
   uint8_t first[SDM_INDEX_ENTRY];
   size_t got = 0;
-  sdm_file *f;
-  int rc = sdm_fs_open_in(fs, dir, name, SDM_OPEN_READ, &f);
+  int rc = sdm_fs_read_start(fs, dir, name, first, sizeof first, &got);
   if (rc < 0) return rc == SDM_NOT_FOUND ? 0 : rc;
-  rc = fs->read(f, first, sizeof first, 0, &got);
-  fs->close(f);
   for (size_t i = 0; rc == 0 && i < got; i++) rc = first[i] != 0;
   return rc;
 }

@@ -56,13 +56,8 @@ static void lock(sdm_observer *o) {
 
 /* Writers of every release, and Kafka brokers, lock this file. If in doubt, there is one. */
 static bool has_writer(const sdm_observer *o) {
-  sdm_fs *fs = o->env->fs;
-  sdm_file *f;
-  int rc = sdm_fs_open_in(fs, o->env->root, ".lock", SDM_OPEN_READ, &f);
-  if (rc < 0) return rc != SDM_NOT_FOUND;
-  rc = fs->probe_lock(f, 0, 1);
-  fs->close(f);
-  return rc != SDM_LOCK_NONE;
+  int rc = sdm_fs_probe_lock_in(o->env->fs, o->env->root, ".lock", 0);
+  return rc != SDM_NOT_FOUND && rc != SDM_LOCK_NONE;
 }
 
 static bool is_announced(const sdm_observer *o) {

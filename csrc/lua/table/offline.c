@@ -67,12 +67,9 @@ static int read_note(lua_State *L) {
   enum { NOTE_MAX = 1024 };
   char text[NOTE_MAX];
   size_t size = 0;
-  sdm_file *f = NULL;
   const char *name = sdml_text(L, 2, 2, "name");
   const sdm_env *env = &sdml_store_check(L, 1)->store->env;
-  int rc = sdm_fs_open_in(env->fs, env->root, name, SDM_OPEN_READ, &f);
-  if (rc == 0) rc = env->fs->read(f, text, sizeof text, 0, &size);
-  if (f) env->fs->close(f);
+  int rc = sdm_fs_read_start(env->fs, env->root, name, text, sizeof text, &size);
   if (rc < 0) return sdml_fail(L, rc);
   lua_pushlstring(L, text, size);
   return 1;
