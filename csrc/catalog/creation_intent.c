@@ -3,7 +3,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/mem.h"
 #include "format/checkpoint.h"
 #include "log/reserve.h"
 
@@ -21,11 +20,7 @@ bool sdm_creation_intent_exists(const sdm_env *env) {
   return sdm_fs_info_in(env->fs, env->root, NAME, &(sdm_file_info){0}) != SDM_NOT_FOUND;
 }
 
-void sdm_creation_intent_remove(const sdm_env *env) {
-  char *path = sdm_format("%s/%s", env->root, NAME);
-  if (path) env->fs->unlink(env->fs, path);
-  sdm_free(path);
-}
+void sdm_creation_intent_remove(const sdm_env *env) { sdm_fs_unlink_in(env->fs, env->root, NAME); }
 
 static bool covers(const char *last_name, const char *name) {
   char topic[SDM_TOPIC_NAME_MAX + 1], intended[SDM_TOPIC_NAME_MAX + 1];

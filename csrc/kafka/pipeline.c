@@ -38,13 +38,6 @@ static uint64_t size_of(const sdk_record *r) {
   return size;
 }
 
-static uint64_t queue_limit(const sdk_client *c) {
-  char kbytes[24] = "";
-  size_t size = sizeof kbytes;
-  rd_kafka_conf_get(c->conf, "queue.buffering.max.kbytes", kbytes, &size);
-  return 1024 * strtoull(kbytes, NULL, 10);
-}
-
 /* ---- reports ---- */
 
 static const char *name_of(const sdk_pipeline *p, const char *topic) {
@@ -134,7 +127,7 @@ static int get_ready(sdk_client *c) {
   if (p->client->pipeline_producer) return 0;
   p->is_suspect = false;
   p->bytes = 0;
-  p->bytes_max = queue_limit(c);
+  p->bytes_max = 1024 * (uint64_t)sdk_number_of(c, "queue.buffering.max.kbytes");
   return sdk_producer_new(c, 0, reported, NULL, &p->client->pipeline_producer);
 }
 

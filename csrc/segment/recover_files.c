@@ -102,12 +102,10 @@ static int undo_cleaned(folder *d) {
   return rc == 0 ? unlink_where(d, ".cleaned", 0, INT64_MAX) : rc;
 }
 
-static int by_name(const void *key, const void *item) { return strcmp(key, *(char *const *)item); }
-
 static bool has(const folder *d, int64_t base, const char *extension) {
   char name[40];
   snprintf(name, sizeof name, "%020lld.%s", (long long)base, extension);
-  return bsearch(name, d->names.items, d->names.count, sizeof *d->names.items, by_name) != NULL;
+  return sdm_names_has(&d->names, name);
 }
 
 /* A deletion takes the oldest segments, below the log start, a broker's all files but the digest, which it does not know, and a loss of power what was not

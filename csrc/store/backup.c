@@ -35,16 +35,11 @@ typedef struct backup {
 
 int sdm_backup_check_ended(sdm_fs *fs, const char *dir) {
   sdm_file_info info;
-  char *mark = sdm_format("%s/%s", dir, BACKUP_MARK), *topics = sdm_format("%s/%s", dir, SDM_TOPICS_NAME);
-  int rc = mark && topics ? fs->path_info(fs, mark, &info) : sdm_no_memory();
-  if (rc == 0 && (rc = fs->path_info(fs, topics, &info)) == SDM_NOT_FOUND) {
-    rc = sdm_fail(SDM_CORRUPT, "%s is an incomplete backup and cannot be opened; remove it", dir);
-  } else if (rc == SDM_NOT_FOUND) {
-    rc = 0;
+  int rc = sdm_fs_info_in(fs, dir, BACKUP_MARK, &info);
+  if (rc == 0 && (rc = sdm_fs_info_in(fs, dir, SDM_TOPICS_NAME, &info)) == SDM_NOT_FOUND) {
+    return sdm_fail(SDM_CORRUPT, "%s is an incomplete backup and cannot be opened; remove it", dir);
   }
-  sdm_free(mark);
-  sdm_free(topics);
-  return rc;
+  return rc == SDM_NOT_FOUND ? 0 : rc;
 }
 
 /* The root of a new volume has lost+found. */
@@ -162,9 +157,7 @@ static void remove_files(sdm_fs *fs, const char *dir, const char *but) {
   sdm_names names = {0};
   fs->list(fs, dir, &names);
   for (size_t i = 0; i < names.count; i++) {
-    char *path = but && strcmp(names.items[i], but) == 0 ? NULL : sdm_format("%s/%s", dir, names.items[i]);
-    if (path) fs->unlink(fs, path);
-    sdm_free(path);
+    if (!but || strcmp(names.items[i], but) != 0) sdm_fs_unlink_in(fs, dir, names.items[i]);
   }
   sdm_names_clear(&names);
 }

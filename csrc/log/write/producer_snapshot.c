@@ -53,14 +53,13 @@ static int drop(sdm_log *l, int64_t from, int64_t to) {
 static int write(sdm_log *l, const sdm_producers *p, int64_t end) {
   sdm_file_info info;
   sdm_buf bytes = SDM_BUF_INIT;
-  char *name = sdm_format("%020lld.snapshot", (long long)end), *path = name ? sdm_format("%s/%s", l->dir, name) : NULL;
-  int rc = path ? l->fs->path_info(l->fs, path, &info) : sdm_no_memory();
+  char *name = sdm_format("%020lld.snapshot", (long long)end);
+  int rc = name ? sdm_fs_info_in(l->fs, l->dir, name, &info) : sdm_no_memory();
   if (rc == SDM_NOT_FOUND) {               /* else nothing was appended since it was written, perhaps by the broker, who knows more */
     rc = encode(p, &bytes);
     if (rc == 0) rc = sdm_fs_replace(l->fs, l->dir, name, bytes.data, bytes.size);
   }
   sdm_buf_free(&bytes);
-  sdm_free(path);
   sdm_free(name);
   return rc;
 }

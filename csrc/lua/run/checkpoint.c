@@ -34,11 +34,7 @@ static void free_bytes(checkpoint *c) {
   c->unread = (sdm_run_graphs){0};
 }
 
-static int push_count(lua_State *L, int rc) {
-  if (rc < 0) return sdml_fail(L, rc);
-  lua_pushinteger(L, rc);
-  return 1;
-}
+static int push_count(lua_State *L, int rc) { return sdml_done_with(L, rc, rc); }
 
 /* core.checkpoint_open(store, name) -> checkpoint | nil, message, code */
 static int checkpoint_open(lua_State *L) {

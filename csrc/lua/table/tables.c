@@ -114,9 +114,7 @@ static int bounds_sum(lua_State *L) {
 static int sweep(lua_State *L) {
   sdml_store *s = sdml_store_check(L, 1);
   int rc = sdm_sweep_store(s->store, false, sdml_now(L, 1, s));
-  if (rc < 0) return sdml_fail(L, rc);
-  lua_pushboolean(L, true);
-  return 1;
+  return sdml_done(L, rc);
 }
 
 /* core.cut(topic, count) -> a list of the partitions' ends that splits no batch or transaction
