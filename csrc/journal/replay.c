@@ -162,8 +162,7 @@ static int remove_later_segments(sdm_fs *fs, const char *dir, const sdm_journal_
   for (size_t i = names.count; rc == 0 && i-- > 0;) {
     int64_t base;
     sdm_file_kind kind;
-    const char *suffix;
-    if (sdm_segment_name_decode(names.items[i], &base, &kind, &suffix) < 0 || *suffix) continue;
+    if (!sdm_segment_name_has_suffix(names.items[i], "", &base, &kind)) continue;
     has_next = has_next || (base == mark->end && kind == SDM_FILE_LOG);
     if (base > mark->end) rc = sdm_segment_path_unlink(fs, dir, base, kind, "");
   }

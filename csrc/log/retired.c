@@ -10,14 +10,9 @@
 #include "base/mem.h"
 #include "segment/copy.h"
 
-static bool retired(const char *name, int64_t *base, sdm_file_kind *kind) {
-  const char *suffix;
-  return sdm_segment_name_decode(name, base, kind, &suffix) == 0 && strcmp(suffix, ".deleted") == 0;
-}
-
 static bool retired_log(const char *name, int64_t *base) {
   sdm_file_kind kind;
-  return retired(name, base, &kind) && kind == SDM_FILE_LOG;
+  return sdm_segment_name_has_suffix(name, ".deleted", base, &kind) && kind == SDM_FILE_LOG;
 }
 
 /* Greatest base <= offset among the retired; only when every live segment lies above the offset may it be asked for. */
@@ -151,7 +146,7 @@ int sdm_retired_sweep(sdm_log *l, int64_t now, int64_t delay_ms, int64_t *segmen
   int64_t base, last = -1, oldest = INT64_MAX;
   int rc = l->fs->list(l->fs, l->dir, &names);
   for (size_t i = 0; rc == 0 && i < names.count; i++) {
-    if (!retired(names.items[i], &base, &kind) || base == last) continue;
+    if (!sdm_segment_name_has_suffix(names.items[i], ".deleted", &base, &kind) || base == last) continue;
     last = base;
     rc = unlink_if_due(l, base, now, sdm_sub_sat(now, delay_ms), segments, &oldest);
   }

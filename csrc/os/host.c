@@ -82,6 +82,11 @@ char *sdm_absolute_path(const char *path) {
   return whole;
 }
 
+bool sdm_path_is_within(const char *path, const char *root) {
+  size_t size = strlen(root);
+  return strncmp(path, root, size) == 0 && (path[size] == 0 || path[size] == '/');
+}
+
 static void (*child_hook)(void);
 
 static void count_fork(void) {

@@ -2,6 +2,7 @@
 #ifndef SDM_OS_HOST_H
 #define SDM_OS_HOST_H
 
+#include <stdbool.h>
 #include <stdatomic.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -20,6 +21,7 @@ char *sdm_real_path(const char *path);
 /* The path from the root, without trailing slashes: files are opened by it later, wherever the program has changed its directory to. A fresh string
 ** (sdm_free); NULL when memory is short or the working directory cannot be told. Links stay as they are. */
 char *sdm_absolute_path(const char *path);
+bool sdm_path_is_within(const char *path, const char *root);
 
 /* A number that changes when the file is written, replaced or given other permissions. */
 uint64_t sdm_path_stamp(const char *path);

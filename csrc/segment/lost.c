@@ -35,8 +35,7 @@ static bool has_log(const sdm_names *names, size_t i, int64_t base) {
 
 bool sdm_segment_is_lost(const sdm_names *names, size_t i, int64_t *base) {
   sdm_file_kind kind;
-  const char *suffix;
-  if (sdm_segment_name_decode(names->items[i], base, &kind, &suffix) < 0 || *suffix) return false;
+  if (!sdm_segment_name_has_suffix(names->items[i], "", base, &kind)) return false;
   return kind == SDM_FILE_DIGEST && !has_log(names, i, *base);
 }
 
@@ -47,8 +46,7 @@ int sdm_check_none_lost_in(sdm_fs *fs, const char *dir, const sdm_names *names) 
   for (size_t i = 0; rc == 0 && i < names->count; i++) {
     int64_t base;
     sdm_file_kind kind;
-    const char *suffix;
-    if (sdm_segment_name_decode(names->items[i], &base, &kind, &suffix) < 0 || *suffix) continue;
+    if (!sdm_segment_name_has_suffix(names->items[i], "", &base, &kind)) continue;
     begun = begun || kind == SDM_FILE_LOG;
     if (!begun || (kind != SDM_FILE_INDEX && kind != SDM_FILE_TIMEINDEX) || (base >= swap_from && base < swap_to) || has_log(names, i, base)) continue;
     if ((rc = has_entries(fs, dir, names->items[i])) <= 0) continue;

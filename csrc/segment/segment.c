@@ -68,6 +68,12 @@ int sdm_segment_name_decode(const char *name, int64_t *base_offset, sdm_file_kin
   return -1;
 }
 
+bool sdm_segment_name_has_suffix(const char *name, const char *wanted, int64_t *base,
+                                 sdm_file_kind *kind) {
+  const char *suffix;
+  return sdm_segment_name_decode(name, base, kind, &suffix) == 0 && strcmp(suffix, wanted) == 0;
+}
+
 static sdm_segment *new_segment(sdm_fs *fs, const char *dir, int64_t base_offset, bool writable) {
   sdm_segment *s = sdm_calloc(1, sizeof *s);
   char *copy = sdm_strdup(dir);

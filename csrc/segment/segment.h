@@ -58,6 +58,8 @@ int sdm_segment_path_unlink(sdm_fs *fs, const char *dir, int64_t base_offset, sd
 
 /* Splits a file name: 0 and base offset, kind and suffix (pointing into the name); -1 when it is not a segment's file. Kafka's .snapshot is none. */
 int sdm_segment_name_decode(const char *name, int64_t *base_offset, sdm_file_kind *kind, const char **suffix);
+bool sdm_segment_name_has_suffix(const char *name, const char *wanted, int64_t *base,
+                                 sdm_file_kind *kind);
 
 /* Looks at the .log that is there. SDM_NOT_FOUND. */
 int sdm_segment_open(sdm_fs *fs, const char *dir, int64_t base_offset, bool writable, sdm_segment **out);

@@ -60,17 +60,11 @@ static int next_offset_of(sdm_fs *fs, const char *dir, int64_t base, int64_t *ne
   return rc == SDM_CORRUPT ? 0 : rc;
 }
 
-/* Whether the file has the suffix; its base. */
-static bool suffixed(const char *name, const char *wanted, int64_t *base, sdm_file_kind *kind) {
-  const char *suffix;
-  return sdm_segment_name_decode(name, base, kind, &suffix) == 0 && strcmp(suffix, wanted) == 0;
-}
-
 static int64_t lowest_cleaned(const sdm_names *names) {
   int64_t base;
   sdm_file_kind kind;
   for (size_t i = 0; i < names->count; i++) { /* sorted, and the digits lead */
-    if (suffixed(names->items[i], ".cleaned", &base, &kind)) return base;
+    if (sdm_segment_name_has_suffix(names->items[i], ".cleaned", &base, &kind)) return base;
   }
   return INT64_MAX;
 }
@@ -82,8 +76,8 @@ int sdm_swap_pending(sdm_fs *fs, const char *dir, const sdm_names *names, int64_
   for (size_t i = 0; rc == 0 && i < names->count; i++) {
     int64_t base;
     sdm_file_kind kind;
-    if (!suffixed(names->items[i], ".swap", &base, &kind) || kind != SDM_FILE_LOG ||
-        base >= cleaned)
+    if (!sdm_segment_name_has_suffix(names->items[i], ".swap", &base, &kind) ||
+        kind != SDM_FILE_LOG || base >= cleaned)
       continue;
     if (lowest < 0) lowest = base;
     if (end < base + 1) end = base + 1;

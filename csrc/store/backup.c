@@ -76,11 +76,6 @@ static int open_mark(backup *b) {
   return rc == SDM_LOCKED ? sdm_fail(SDM_EXISTS, "%s is being written by another backup", b->to) : rc;
 }
 
-static bool lies_in(const char *path, const char *root) {
-  size_t size = strlen(root);
-  return strncmp(path, root, size) == 0 && (path[size] == 0 || path[size] == '/');
-}
-
 /* Another folder in a store would keep a broker from starting on it, and it would be copied into itself: asked of the folder itself, or of the one that
 ** it will be in. */
 static int check_outside(const backup *b) {
@@ -88,7 +83,7 @@ static int check_outside(const backup *b) {
   char *parent = sdm_strdup(b->to), *in = sdm_real_path(b->to), *real = sdm_real_path(root);
   if (parent) parent[strrchr(parent, '/') > parent ? strrchr(parent, '/') - parent : 1] = 0;
   if (parent && !in) in = sdm_real_path(parent);
-  bool inside = lies_in(b->to, root) || (in && real && lies_in(in, real));
+  bool inside = sdm_path_is_within(b->to, root) || (in && real && sdm_path_is_within(in, real));
   sdm_free(parent);
   sdm_free(in);
   sdm_free(real);
@@ -120,7 +115,7 @@ static void drop_mark(backup *b) {
 static int restrict_like_parents(backup *b) {
   char *source = sdm_real_path(b->store->env.root), *target = sdm_real_path(b->to);
   int rc = 0;
-  for (; rc == 0 && source && target && !lies_in(target, source); *strrchr(source, '/') = 0) rc = sdm_fs_restrict_like(b->fs, source);
+  for (; rc == 0 && source && target && !sdm_path_is_within(target, source); *strrchr(source, '/') = 0) rc = sdm_fs_restrict_like(b->fs, source);
   sdm_free(source);
   sdm_free(target);
   return rc;

@@ -9,11 +9,6 @@
 #include "tier/partition.h"
 #include "tier/tier.h"
 
-static bool is_within(const char *path, const char *root) {
-  size_t size = strlen(root);
-  return strncmp(path, root, size) == 0 && (!path[size] || path[size] == '/');
-}
-
 /* The directory may not exist yet, so its parent is resolved. */
 static int check_outside_store(const sdm_store *s, const char *url) {
   char parent[SDM_URL_MAX + 1];
@@ -21,7 +16,8 @@ static int check_outside_store(const sdm_store *s, const char *url) {
   snprintf(parent, sizeof parent, "%.*s", (int)(strrchr(path, '/') - path), path);
   char *root = sdm_real_path(s->env.root), *real = sdm_real_path(path);
   if (!real) real = sdm_real_path(parent);
-  bool inside = root && real ? is_within(real, root) : is_within(path, s->env.root);
+  bool inside =
+      root && real ? sdm_path_is_within(real, root) : sdm_path_is_within(path, s->env.root);
   sdm_free(root);
   sdm_free(real);
   if (!inside) return 0;
