@@ -7,8 +7,8 @@
 
 #include "base/mem.h"
 #include "format/codec.h"
-#include "format/epochs.h"
 #include "log/offsets.h"
+#include "log/open/leader_epoch.h"
 #include "log/state.h"
 #include "log/write/write.h"
 #include "remote/manifest.h"
@@ -93,12 +93,9 @@ static int note_epochs(sdm_adoption *a, int64_t base, sdm_epochs *out) {
 
 /* The source's, or what its batches tell. */
 static int write_epochs(sdm_adoption *a) {
-  char *path = sdm_format("%s/%s", a->from, SDM_EPOCHS_NAME), *text = NULL;
   sdm_epochs epochs = {0};
   sdm_buf out = SDM_BUF_INIT;
-  size_t size;
-  int rc = path ? sdm_fs_read_all(a->fs, path, SDM_EPOCHS_MAX, &text, &size) : sdm_no_memory();
-  if (rc == 0) rc = sdm_epochs_decode(&epochs, text, size);
+  int rc = sdm_epochs_read(a->fs, a->from, &epochs);
   if (rc == SDM_NOT_FOUND || rc == SDM_CORRUPT) rc = 0;
   bool told = epochs.count > 0;
   for (size_t i = 0; rc == 0 && !told && i < a->count; i++) rc = note_epochs(a, a->bases[i], &epochs);
@@ -108,8 +105,6 @@ static int write_epochs(sdm_adoption *a) {
   if (rc == 0) rc = sdm_fs_replace(a->fs, a->to, SDM_EPOCHS_NAME, out.data, out.size);
   sdm_buf_free(&out);
   sdm_epochs_free(&epochs);
-  sdm_free(text);
-  sdm_free(path);
   return rc;
 }
 

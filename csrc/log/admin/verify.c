@@ -7,11 +7,11 @@
 
 #include "base/mem.h"
 #include "format/batch_records.h"
-#include "format/epochs.h"
 #include "log/admin/index_audit.h"
 #include "log/admin/verify_objects.h"
 #include "log/bare.h"
 #include "log/offsets.h"
+#include "log/open/leader_epoch.h"
 #include "log/read/reader.h"
 #include "log/remote_segments.h"
 #include "log/stage.h"
@@ -328,14 +328,9 @@ static int read_state(verification *x) {
 }
 
 static int verify_epochs(verification *x) {
-  char *path = sdm_format("%s/%s", x->log->dir, SDM_EPOCHS_NAME), *text = NULL;
   sdm_epochs epochs = {0};
-  size_t size;
-  int rc = path ? sdm_fs_read_all(x->log->fs, path, SDM_EPOCHS_MAX, &text, &size) : sdm_no_memory();
-  if (rc == 0) rc = sdm_epochs_decode(&epochs, text, size);
+  int rc = sdm_epochs_read(x->log->fs, x->log->dir, &epochs);
   sdm_epochs_free(&epochs);
-  sdm_free(text);
-  sdm_free(path);
   if (rc == SDM_NOT_FOUND) return 0;
   return rc < 0 && sdm_is_finding(rc) ? small_problem(x, SDM_EPOCHS_NAME, rc) : rc;
 }
