@@ -131,7 +131,6 @@ void sdml_end_life(lua_State *L);                                          /* of
 
 /* ---- library.c ---- */
 #define SDML_CAUGHT_SIGNAL "sediment.caught_signal"            /* in the registry: sdm_caught_signal, for the other libraries */
-void sdml_stay_loaded(const void *inside);                                 /* the library that this address lies in, until the process ends */
 int sdml_monotonic_ms(lua_State *L);                                       /* core.monotonic_ms() -> milliseconds of a clock that is never set */
 
 /* ---- gather.c ---- */

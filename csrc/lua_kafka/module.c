@@ -1,13 +1,8 @@
 /* require "sediment.kafka.core": the C half of sediment.kafka. lua/sediment/kafka/init.lua is the half that sediment.open calls. */
+#include "base/library.h"
 #include "kafka/time_limits.h"
 #include "kafka/writes.h"
 #include "lua_kafka/sheet.h"
-
-/* core.check_open(store): raises use after close */
-static int core_check_open(lua_State *L) {
-  sdkl_store_check(L, 1);
-  return 0;
-}
 
 /* core.idle(store, ms): waits so long at most */
 static int core_idle(lua_State *L) {
@@ -76,7 +71,7 @@ static int core_own_writes(lua_State *L) {
 
 static void add_functions(lua_State *L) {
   static const luaL_Reg functions[] = {
-    { "open", sdkl_store_open }, { "life", sdkl_store_life }, { "check_open", core_check_open }, { "topic_of", sdkl_topic_open }, { "name", sdkl_topic_name },
+    { "open", sdkl_store_open }, { "life", sdkl_store_life }, { "topic_of", sdkl_topic_open }, { "name", sdkl_topic_name },
     { "partitioner", sdkl_partitioner }, { "ends", sdkl_ends }, { "offsets_at", sdkl_offsets_at }, { "allow_transfers", core_allow_transfers },
     { "quiet", core_quiet }, { "own_writes", core_own_writes }, { "topic_id", sdkl_topic_id },
     { "store_of", sdkl_store_of }, { "check_setting", core_check_setting }, { "cluster_id", sdkl_cluster_id }, { "never_resend", sdkl_never_resend },
@@ -96,7 +91,7 @@ __attribute__((visibility("default"))) int luaopen_sediment_kafka_core(lua_State
 /* librdkafka's threads may run in its library while the Lua state that opened it closes: both stay loaded for good. */
 int luaopen_sediment_kafka_core(lua_State *L) {
   luaL_checkversion(L);
-  sdml_stay_loaded((const void *)(uintptr_t)&luaopen_sediment_kafka_core);
+  sdm_library_pin((const void *)(uintptr_t)&luaopen_sediment_kafka_core);
   sdml_open_error(L);
   lua_newtable(L);
   sdkl_open_store(L);
