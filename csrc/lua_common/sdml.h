@@ -115,6 +115,7 @@ typedef struct sdml_held {                /* memory of the library that a Lua er
 } sdml_held;
 sdml_held *sdml_hold(lua_State *L, void (*release)(void *));               /* pushes a holder; the memory goes when it is dropped */
 void sdml_drop(sdml_held *h);
+void sdml_open_held(lua_State *L); /* Each binding defines SDML_HELD, for a metatable of its own. */
 int sdml_call_close(lua_State *L);                                         /* a metamethod: calls the method close, which Lua code may have put in place of ours */
 void *sdml_new(lua_State *L, size_t size, const char *class, int owner);   /* zeroed but for its class; its companion keeps `owner` (0: nothing) */
 int64_t sdml_now(lua_State *L, int index, sdml_store *s);                  /* the clock of the userdata at `index`, which belongs to s */

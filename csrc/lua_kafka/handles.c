@@ -5,7 +5,7 @@
 const char SDKL_STORE[] = "sediment.kafka.store", SDKL_TOPIC[] = "sediment.kafka.topic",
            SDKL_READER[] = "sediment.kafka.reader";
 const char SDKL_REQUEST[] = "sediment.kafka.request", SDKL_APPEND[] = "sediment.kafka.append",
-           SDKL_HELD[] = "sediment.kafka.held", SDKL_SOURCE[] = "sediment.kafka.source";
+           SDML_HELD[] = "sediment.kafka.held", SDKL_SOURCE[] = "sediment.kafka.source";
 
 void sdkl_require_open(lua_State *L, const sdkl_store *s) {
   if (!s->client) sdml_use_after_close(L, "store");

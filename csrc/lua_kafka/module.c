@@ -101,7 +101,7 @@ int luaopen_sediment_kafka_core(lua_State *L) {
   sdkl_open_append(L);
   sdkl_open_reader(L);
   sdkl_open_request(L);
-  sdkl_open_held(L);
+  sdml_open_held(L);
   sdkl_open_source(L);
   sdkl_open_agent(L);
   lua_pop(L, 6);

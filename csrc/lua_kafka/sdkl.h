@@ -15,7 +15,7 @@
 #include "lua_common/old_appends.h"
 #include "lua_common/sdml.h"
 
-extern const char SDKL_STORE[], SDKL_TOPIC[], SDKL_READER[], SDKL_REQUEST[], SDKL_HELD[], SDKL_APPEND[], SDKL_SOURCE[], SDKL_AGENT[], SDKL_TICKET[];
+extern const char SDKL_STORE[], SDKL_TOPIC[], SDKL_READER[], SDKL_REQUEST[], SDKL_APPEND[], SDKL_SOURCE[], SDKL_AGENT[], SDKL_TICKET[];
 
 typedef struct sdkl_store {
   sdml_store plain;                       /* its flags and clock; there is no store of ours behind it */
@@ -89,13 +89,6 @@ sdkl_request *sdkl_new_request(lua_State *L);                  /* pushes it, emp
 typedef int sdkl_send(sdk_client *c, const void *of, sdk_request **out);
 int sdkl_question(lua_State *L, sdkl_store *s, sdkl_request *r, sdkl_send *send, const void *of);
 int sdkl_drop_request(sdkl_request *r, int rc);                /* frees it; rc */
-
-typedef struct sdkl_held {                /* memory that a Lua error must not leak; goes by sdm_free with the userdata */
-  sdml_object object;
-  void *memory;
-} sdkl_held;
-void sdkl_open_held(lua_State *L);
-sdkl_held *sdkl_hold(lua_State *L);                            /* pushes it, empty */
 
 /* ---- lookup.c ---- */
 void sdkl_note_count(sdkl_topic *t, int32_t count, bool other);

@@ -363,7 +363,7 @@ static int source_committed(lua_State *L) {
   lua_settop(L, 3);
   sdkl_source *o = self(L);
   asking a = { o, { .topic = sdml_text(L, 2, 2, "topic"), .partition = (int32_t)sdml_int(L, 3, 3, "partition") } };
-  sdkl_held *held = sdkl_hold(L);
+  sdml_held *held = sdml_hold(L, sdm_free);
   int rc = sdkl_usable(o->store);
   if (rc == 0) rc = sdkl_try_for(L, o->store, try_committed, &a);
   if (rc < 0) return sdml_fail(L, rc);
@@ -424,7 +424,7 @@ static int source_commit(lua_State *L) {
 /* source:identity() -> as sdk_member_identity | nil, message, code */
 static int source_identity(lua_State *L) {
   size_t size = 0;
-  sdkl_held *held = sdkl_hold(L);
+  sdml_held *held = sdml_hold(L, sdm_free);
   sdkl_source *o = self(L);
   int rc = sdkl_usable(o->store);
   if (rc == 0) rc = sdk_member_identity(o->member, &held->memory, &size);

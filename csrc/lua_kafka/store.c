@@ -1,5 +1,6 @@
 /* Stores that are Kafka clusters. */
 #include "base/clock.h"
+#include "base/mem.h"
 #include "kafka/time_limits.h"
 #include "kafka/pipeline.h"
 #include "lua_kafka/sdkl.h"
@@ -150,7 +151,7 @@ int sdkl_cluster_id(lua_State *L) {
   char *id = NULL;
   sdkl_store *s = sdkl_store_check(L, 1);
   lua_settop(L, 1);
-  sdkl_held *held = sdkl_hold(L);
+  sdml_held *held = sdml_hold(L, sdm_free);
   int rc = sdkl_usable(s);
   if (rc == 0) rc = sdkl_try_for(L, s, try_cluster_id, &id);
   if (rc < 0) return sdml_fail(L, rc);
@@ -176,7 +177,7 @@ static int store_topics(lua_State *L) {
   sdkl_store *s = sdkl_store_self(L);
   lua_settop(L, 1);
   lua_newtable(L);
-  sdkl_held *held = sdkl_hold(L);
+  sdml_held *held = sdml_hold(L, sdm_free);
   int rc = sdkl_usable(s);
   if (rc == 0) rc = sdkl_try_for(L, s, try_topics, &l);
   if (rc < 0) return sdml_fail(L, rc);

@@ -43,7 +43,7 @@ int sdkl_pack_record(lua_State *L) {
   size_t room = (size_t)sdml_int(L, 5, 5, "room");
   lua_settop(L, 4);
   sdkl_timed_topic(L, &now);
-  sdkl_held *held = sdkl_hold(L);
+  sdml_held *held = sdml_hold(L, sdm_free);
   sdkl_topic *t = sdkl_topic_self(L);
   sdml_append_options o = {.partition = SDM_ANY_PARTITION, .size_limit = room_of, .target = &room};
   int rc = sdml_gather_one(L, &t->gathered, now, &r, &o);
@@ -63,8 +63,7 @@ int sdkl_pack_record(lua_State *L) {
   put(to, r.headers, length(r.headers_size));
   sdml_gathered_trim(&t->gathered);
   lua_pushlstring(L, held->memory, total);
-  sdm_free(held->memory);
-  held->memory = NULL;
+  sdml_drop(held);
   sdml_pushint(L, (int64_t)(size + FRAMING));
   sdkl_check_age(L, t, sdml_oldest_timestamp(&r, 1, now), now, false);
   return 2;

@@ -1,6 +1,5 @@
 /* Waiting for a cluster: tries that are repeated, and requests. */
 #include "base/clock.h"
-#include "base/mem.h"
 #include "kafka/time_limits.h"
 #include "lua_kafka/sdkl.h"
 #include "os/host.h"
@@ -110,20 +109,4 @@ int sdkl_drop_request(sdkl_request *r, int rc) {
 void sdkl_open_request(lua_State *L) {
   static const luaL_Reg methods[] = { { NULL, NULL } }, meta[] = { { "__gc", request_gc }, { NULL, NULL } };
   sdml_class(L, SDKL_REQUEST, methods, meta);
-}
-
-/* ---- memory ---- */
-
-static int held_gc(lua_State *L) {
-  sdkl_held *h = sdml_self(L, SDKL_HELD);
-  sdm_free(h->memory);
-  h->memory = NULL;
-  return 0;
-}
-
-sdkl_held *sdkl_hold(lua_State *L) { return sdml_new(L, sizeof(sdkl_held), SDKL_HELD, 0); }
-
-void sdkl_open_held(lua_State *L) {
-  static const luaL_Reg methods[] = { { NULL, NULL } }, meta[] = { { "__gc", held_gc }, { NULL, NULL } };
-  sdml_class(L, SDKL_HELD, methods, meta);
 }
