@@ -132,6 +132,16 @@ function check.copy_with(options, name, value)
   return copy
 end
 
+---@param list any[]
+---@param value any
+---@return boolean
+function check.contains(list, value)
+  for _, item in ipairs(list) do
+    if item == value then return true end
+  end
+  return false
+end
+
 ---@generic K
 ---@param map table<K, any>
 ---@return K[]

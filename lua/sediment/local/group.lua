@@ -120,13 +120,6 @@ function group.assign(slots, count, before, first)
   return after
 end
 
-local function wants(member, topic)
-  for _, name in ipairs(member.topics) do
-    if name == topic then return true end
-  end
-  return false
-end
-
 -- A number that nobody has had, whatever has become of the file in between.
 local function fresh_number() return tonumber(core.random_id():sub(1, 12), 16) end
 
@@ -139,7 +132,7 @@ local function divide(members, before, count_of)
   for topic in pairs(wanted) do
     local slots = {}
     for _, m in ipairs(members) do
-      if wants(m, topic) then slots[#slots + 1] = m.slot end
+      if check.contains(m.topics, topic) then slots[#slots + 1] = m.slot end
     end
     after[topic] = group.assign(slots, count_of(topic), before[topic] or {}, fresh_number())
   end
@@ -276,7 +269,7 @@ end
 --- Whether one of the members subscribes to a topic.
 function group.reads(members, topic)
   for _, m in ipairs(members) do
-    if wants(m, topic) then return true end
+    if check.contains(m.topics, topic) then return true end
   end
   return false
 end

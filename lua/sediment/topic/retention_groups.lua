@@ -1,4 +1,6 @@
 -- The topic config retention.groups.
+local check = require "sediment.base.check"
+
 local retention_groups = {}
 
 --- The groups that a topic waits for. A cluster's topics have none.
@@ -14,10 +16,7 @@ end
 ---@param group string
 ---@return boolean
 function retention_groups.has(config, group)
-  for _, name in ipairs(retention_groups.of(config)) do
-    if name == group then return true end
-  end
-  return false
+  return check.contains(retention_groups.of(config), group)
 end
 
 --- The groups that have not read all offsets before `to`; nil if there are none.

@@ -1,4 +1,5 @@
 -- Warns once about each output topic of an exactly-once job that is likely to be wrong.
+local check = require "sediment.base.check"
 local errors = require "sediment.base.errors"
 
 local must = errors.must
@@ -45,10 +46,7 @@ end
 
 local function is_default_input(script, name)
   if script.from then return false end
-  for _, input in ipairs(script.reads) do
-    if input == name then return true end
-  end
-  return false
+  return check.contains(script.reads, name)
 end
 
 -- Returns the warning for an output topic that already has records, if that is a reason for one.
