@@ -39,6 +39,13 @@ local function meant(path)
   return rest and (servers_of(rest) and rest or "")
 end
 
+--- Whether a readable file or directory is at a path.
+function address.exists(path)
+  local f = io.open(path)
+  if f then f:close() end
+  return f ~= nil
+end
+
 --- Whether nothing exists at a path. One that cannot be read is not missing.
 ---@param path string
 ---@return boolean

@@ -45,11 +45,6 @@ local function open_store(path, readonly, create, config)
   return (config and config.open or plain_open)(path, options)
 end
 
-local function exists(path)
-  local f = io.open(path)
-  return f ~= nil and f:close()
-end
-
 function Stored:count() return must(self.topic:partitions()) end
 
 function Stored:numbers()
@@ -156,7 +151,7 @@ function Bare.cut() end
 function Bare.may_compact() return true end
 
 function Bare:purge_floor()
-  return exists(self.where .. "/sediment.state") and must(self.partition:stats()).partitions[0].purge_floor or nil
+  return address.exists(self.where .. "/sediment.state") and must(self.partition:stats()).partitions[0].purge_floor or nil
 end
 
 local BASE64URL = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_"
@@ -189,8 +184,8 @@ end
 
 --- SOURCE. It is only read. `config`: of its client.
 function ends.source(path, name, config)
-  if not address.is_cluster(path) and not exists(path .. "/sediment.topics") then
-    if exists(path) then return open_folder(path, name) end
+  if not address.is_cluster(path) and not address.exists(path .. "/sediment.topics") then
+    if address.exists(path) then return open_folder(path, name) end
     fail("not_found", "%s: not a store or a partition directory", path)
   end
   local store = must(open_store(path, true, false, config))

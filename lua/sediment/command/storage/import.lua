@@ -1,4 +1,5 @@
 -- sediment import
+local address = require "sediment.base.address"
 local arguments = require "sediment.command.options.arguments"
 local errors = require "sediment.base.errors"
 local json = require "sediment.command.terminal.json"
@@ -33,7 +34,7 @@ end
 
 ---@param given table
 function import.execute(given)
-  if not stores.exists(given.directory) then return nil, "cannot open " .. given.directory end
+  if not address.exists(given.directory) then return nil, "cannot open " .. given.directory end
   local p = given.partition or tonumber(given.directory:match "%-(%d%d?%d?%d?)/*$" or "0", 10)
   local access = { create = not stores.exist(given), appends_to = { given.topic } }
   return stores.with(given, access, function(store)

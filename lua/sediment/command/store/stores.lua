@@ -12,13 +12,6 @@ local client = lazy.require "sediment.command.store.client"
 
 local stores = {}
 
---- Whether there is a file or a folder of that name.
-function stores.exists(path)
-  local f = io.open(path)
-  if f then f:close() end
-  return f ~= nil
-end
-
 --- A path that a store may have, here or on a cluster. nil, message, "usage".
 function stores.place(path)
   local wrong = address.wrong(path)
@@ -30,14 +23,14 @@ end
 function stores.path(given)
   local path = given.store or os.getenv "SEDIMENT_STORE"
   if path and path ~= "" then return stores.place(path) end
-  if stores.exists "sediment.topics" then return "." end
+  if address.exists "sediment.topics" then return "." end
   return nil, "the working directory is not a store; pass --store DIR or set SEDIMENT_STORE", "usage"
 end
 
 --- Whether the folder that it would be is there and not empty.
 function stores.exist(given)
   local path = stores.path(given)
-  return path ~= nil and stores.exists(path) and not core.is_empty_directory(path)
+  return path ~= nil and address.exists(path) and not core.is_empty_directory(path)
 end
 
 --- Whether the store is local and has yet to be created.
@@ -48,7 +41,7 @@ end
 
 -- In doubt this is true, so that the store rejects a config instead of the command ignoring it.
 local function has_tier(path)
-  if not stores.exists(path .. "/sediment.topics") then return false end
+  if not address.exists(path .. "/sediment.topics") then return false end
   local store = sediment.open(path, { readonly = true, background = false })
   if not store then return true end
   local tier, failure = store:tier()
@@ -72,7 +65,7 @@ end
 
 -- A partition's folder is taken for a store now and then.
 local function explain(path, message, code)
-  if code == "not_found" and stores.exists(path .. "/00000000000000000000.log") then
+  if code == "not_found" and address.exists(path .. "/00000000000000000000.log") then
     message = path .. " is a partition directory, not a store; pass it with --partition"
   end
   return nil, message, code
