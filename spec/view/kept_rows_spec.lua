@@ -113,6 +113,36 @@ describe("a failed edit", function()
     assert.same({ a = 1, b = 2, c = 3 }, rows "v")
   end)
 
+  it("is also one whose failing changes have left a view without rows", function()
+    build({ v = map("players", function(p) return p.points end) }, 1)
+    put("players", { a = { points = 2 }, c = false })
+    fails { v = map("players", function(p) return p.points and p.points.typo end) }
+  end)
+
+  it("logs its first kept row at once, and ends although reduce rejects the old values", function()
+    local function views(value, reduce)
+      local function collect(player, view) view:emit("all", value(player)) end
+      return { v = { from = "players", collect = collect, reduce = reduce } }
+    end
+    local function total(list) return list[1] + list[2] end
+    build(views(team_of), 1)
+    fails(views(error, total))
+    assert.matches("warning: the changed script fails in view v, on row 'a'", fixture.take_log())
+    build(views(function(player) return player.points end, total), 3)
+    assert.same({ all = 4 }, rows "v")
+  end)
+
+  it("lists no change for readers that are current", function()
+    local views = { t = map("players", same), u = map("t", same), v = map("players", same) }
+    build(views, 1)
+    views.v = map("players", error)
+    fails(views)
+    local before = store:topic "t.memo":latest()
+    put("players", { a = false })
+    fails(views)
+    assert.same({ "b c", before }, { keys "u", (store:topic "t.memo":latest()) })
+  end)
+
   it("lets an expired row leave, and one whose tombstone the job has missed", function()
     assert(store:kv "players":put("d", '{"team":"RED"}', { ttl = 1000 }))
     build({ u = map("players", team_of), v = map("u", same) }, 1)
@@ -191,6 +221,16 @@ describe("a function that needs its host", function()
     _, message = repair({ u = map("rows", tostring), v = map("u", hosted) }, 3)
     assert.matches("would remove", message)
     assert.same({ a = 1, b = 2 }, rows "v")
+  end)
+
+  it("is not assumed of a filter that matches nothing beside an old bad row", function()
+    local function above(least)
+      return { v = map("rows", function(n) return n > least or nil end) }
+    end
+    put("rows", { bad = {} })
+    build(above(0), 1)
+    assert(repair(above(9), 2))
+    assert.same({}, rows "v")
   end)
 
   it("is not assumed of one that only needs the new rows of another view", function()

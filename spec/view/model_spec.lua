@@ -10,7 +10,8 @@ local sorted_keys = require("lifecycle.script").sorted_keys
 local FIRST = tonumber(os.getenv "SEED") or jit and 101 or 1 -- The Luas run different histories.
 local SEEDS = tonumber(os.getenv "SEEDS") or 1
 local REPEATS = { write = 6, crash = 3, edit = 3, hours = 2 }
-local OUTCOMES = { "kills", "kills within a scan", "rebuilds", "failing rows", "consistent commits" }
+local OUTCOMES =
+  { "kills", "kills within a scan", "rebuilds", "failing rows", "consistent commits" }
 
 -- A history has every event of those sets, in its own order.
 local function shuffled_events(world, sets)

@@ -53,6 +53,16 @@ describe("a module of a script", function()
     support.cleanup()
   end)
 
+  it("counts as its text, if the script extends package.path to find it", function()
+    write(("package.path = %q\n%s"):format(package.path, PLAIN))
+    for factor = 1, 2 do
+      package.path = path
+      unload()
+      set_factor(factor)
+      assert.equal(tostring(factor), (run()))
+    end
+  end)
+
   for name, form in pairs(FORMS) do
     it("counts as its text, if it is required " .. name, function()
       write(form[1], form[2])

@@ -34,7 +34,7 @@ end
 --- Adds a module and those that it names to `texts`. One without a Lua file gets false.
 ---@type fun(texts: table<string, string|false>, name: any)
 function modules.add(texts, name)
-  if type(name) ~= "string" or texts[name] ~= nil then return end
+  if type(name) ~= "string" or texts[name] then return end
   texts[name] = running_text(name)
   modules.add_named(texts, texts[name] or "")
 end

@@ -176,7 +176,8 @@ local function read(run, wake_at)
   wake_at = math.min(wake_at, run.tick_at or math.huge, run.commit_at or math.huge)
   local timeout_ms = run.options.follow and math.max(1, wake_at - run.now()) or 0
   -- Only an event loop needs a pause between the slices of views.
-  if run.views and run.views:has_work() then timeout_ms = run.host.pace and 1 or 0 end
+  local has_slices = run.views and run.views:has_work() and not run.views.is_waiting
+  if has_slices then timeout_ms = run.host.pace and 1 or 0 end
   warn_of_added_partitions(run)
   run.source.buffer:clear()
   run.batch:renew()

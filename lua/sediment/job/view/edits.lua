@@ -73,6 +73,8 @@ function edits.keeps_row(view, old, new)
   local id = call.id
   if view.is_edited then
     local is_loss = lost ~= "" or view.has_row_keys and not call.value and view.out:get(id) ~= nil
+    -- A group is kept when it is published. Its old members could make `reduce` fail for good.
+    if view.has_groups and not call.failure then is_loss = false end
     if edits.must_keep(view, "row/" .. id, call.failure, is_loss) then
       -- The correction of a row that only the new function reads must retry this row.
       for prefix in pairs(call.failure and call.kept or {}) do add_memo_key(view, prefix, id) end
@@ -119,7 +121,8 @@ end
 ---@param view sediment.view
 ---@param key string
 function edits.note_change(view, key)
-  if not (view.job.is_building and view.job.sources[view.name]) then return end
+  local is_first_build = not (view.job.is_ready or view.job.is_edited or view.job.has_all_records)
+  if is_first_build or not view.has_unbuilt_reader then return end
   view.memo:set(memo.CHANGED .. key, "")
   scans.add(view, memo.CHANGED)
 end

@@ -11,9 +11,9 @@ local repair = {}
 local WOULD_EMPTY = "%s\n  in view %s\n  no row has a result, so --from earliest would empty " ..
   "a view; nothing was changed"
 
--- Returns a failure if there is one, and no row has a result.
+-- Returns a failure if all rows fail, or if one newly fails and none has a result.
 local function total_failure(view)
-  local call, first, is_tried = view.call, nil, {}
+  local call, first, is_tried, has_succeeded = view.call, nil, {}, false
   for id, text in view.source.real:range() do
     local facts = calls.run(call, id, view.source:read(id, text))
     if call.value then return nil end
@@ -23,10 +23,11 @@ local function total_failure(view)
       if not is_tried[key] then return nil end
       first = first or is_tried[key]
     end
-    first = first or call.failure
+    if not view.memo:get(memo.FAILED .. "row/" .. id) then first = first or call.failure end
+    has_succeeded = has_succeeded or not call.failure
     view.job.pace()
   end
-  return first
+  return first or not has_succeeded and call.failure
 end
 
 local function has_rows_at_stake(view)

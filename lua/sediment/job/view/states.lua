@@ -73,9 +73,15 @@ end
 function states.update(job)
   job.is_building, job.busy_view = false, nil
   for _, view in ipairs(job.views) do
-    view.state = state_of(view)
+    view.state, view.has_unbuilt_reader = state_of(view), false
     if view.phases then job.is_building = true end
     if view.state.is_busy then job.busy_view = job.busy_view or view end
+  end
+  for i = #job.views, 1, -1 do
+    local view = job.views[i]
+    for _, input in ipairs(view.upstream) do
+      if view.phases or view.has_unbuilt_reader then input.has_unbuilt_reader = true end
+    end
   end
   if job.busy_view or not job.is_building then job.failure = nil end
 end

@@ -33,10 +33,17 @@ local function take_slice(job)
   local scan, view, prefix = scans.first_by(job.views, "turn")
   job.turns = job.turns + 1
   schedule.note_change(run)
-  if job.busy_view and (not scan or job.turns % 2 == 1) then return rebuild_slice(job) end
+  -- An edit that joins a new input would lose its rows while that is loaded. Only an event loop can
+  -- wait for that, because a plain program may have to run the mirror itself.
+  local may_rebuild = job.busy_view and not (job.awaits_mirror and job.is_edited and run.host.pace)
+  job.is_waiting = not (may_rebuild or scan)
+  if may_rebuild and (not scan or job.turns % 2 == 1) then return rebuild_slice(job) end
   if not scan then return end
   -- A scan sees only committed keys, and the readers of a view only its committed rows.
-  if scan.ready > run.storage.serial or prefix == memo.CHANGED then schedule.commit(run) end
+  local has_new_rows = prefix == memo.CHANGED and (view.out.keys[1] or next(view.totals))
+  if scan.ready > run.storage.serial or has_new_rows then schedule.commit(run) end
+  -- That list must keep up with the records, so its slices yield instead of ending early.
+  if prefix == memo.CHANGED then run.pause_at = run.return_at end
   schedule.note_change(run)
   scan.turn = job.turns
   view:scan(prefix)
@@ -100,6 +107,7 @@ return function(job, has_read)
     errors.fail("resync", start.NEW_LOGS)
   end
   if run.now() >= (job.poll_at or 0) then poll(job) end
+  job.is_waiting = false
   -- Slices can write more than the job reads between them.
   if job:has_work() and not job.is_behind then take_slice(job) end
   job.is_behind = false
