@@ -28,12 +28,13 @@ function scenarios.on_change_follows_visibility(store, topic, name)
   local count, padding = 1500, ("x"):rep(500)
   for version, shared in ipairs { false, true } do
     local value, batch, reads, stale, state = version .. padding, {}, 0, 0, nil
-    local function read()
-      if state:get "k1" ~= value or state:get("k" .. count) ~= value then stale = stale + 1 end
+    local function read(key)
+      local last = is_cluster and key or "k" .. count -- A producer may split the batch.
+      if state:get "k1" ~= value or state:get(last) ~= value then stale = stale + 1 end
       reads = reads + 1
     end
-    local function wake_reader(_, new)
-      if new == value then loop.spawn(read) end
+    local function wake_reader(key, new)
+      if new == value then loop.spawn(function() read(key) end) end
     end
     state = assert(store:table(name, { follow = true, shared = shared, on_change = wake_reader }))
     for i = 1, count do batch[i] = { key = "k" .. i, value = value } end
