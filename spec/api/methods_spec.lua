@@ -99,6 +99,7 @@ describe("loading", function()
       pcall(require, "sediment.kafka")
       local deferred = {}
       for name in pairs(package.preload) do deferred[#deferred + 1] = name end
+      table.sort(deferred, function(a, b) return a > b end) -- A part precedes its directory's init.
       for _, name in ipairs(deferred) do
         if name:find "^sediment" and not name:find "agent" then require(name) end
       end
