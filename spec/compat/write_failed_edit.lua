@@ -4,18 +4,26 @@
 local Output = require "sediment.job.output"
 
 local SCRIPT = [[
+local size_of = require "league_rules"
 return { group = "league", format = "json", views = {
   teams = { from = "players", sum = function(p, view) view:emit(%s) end },
-  sizes = { from = "teams", map = function(team) return team.sum end },
+  sizes = { from = "teams", map = size_of },
 } }]]
 
 local options = { background = false, clock = function() return 1700000000000 end }
 local store = assert(require("sediment").open(arg[1] .. "/store", options))
 local players, transact = assert(store:kv("players", { format = "json" })), Output.transact
 
+local function write(name, text)
+  local file = assert(io.open(arg[1] .. "/" .. name, "w"))
+  assert(file:write(text) and file:close())
+end
+
+write("league_rules.lua", "return function(team) return team.sum end")
+package.path = arg[1] .. "/?.lua;" .. package.path
+
 local function open(emit)
-  local file = assert(io.open(arg[1] .. "/league.lua", "w"))
-  assert(file:write(SCRIPT:format(emit)) and file:close())
+  write("league.lua", SCRIPT:format(emit))
   return assert(store:job(arg[1] .. "/league.lua"))
 end
 

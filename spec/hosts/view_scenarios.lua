@@ -90,4 +90,18 @@ function scenarios.corrected_rows(c)
   equal(20, open "prices":get "a")
 end
 
+function scenarios.failed_close(c)
+  local store = c.store
+  local function start(schema, f)
+    return store:job { group = "g", schema = schema, views = { v = { from = "t", map = f } } }
+  end
+  assert(store:kv "t":put("a", "1"))
+  local job = start(1, type)
+  assert(job:wait() and job:close())
+  job = start(2, error)
+  equal("script", select(3, job:wait()))
+  assert(store:close())
+  equal(nil, (job:wait()))
+end
+
 return scenarios

@@ -77,6 +77,60 @@ describe("a failed edit", function()
     assert.same({ true, "a" }, { build(views, 2).complete, keys "v" })
   end)
 
+  it("keeps the rows that it leaves out before its first failure", function()
+    build({ v = map("players", team_of) }, 1)
+    fails { v = map("players", function(p) return p.points == 3 and p.typo.name or nil end) }
+    assert.equal("a b c", keys "v")
+  end)
+
+  it("keeps the old groups if reduce fails on all new ones", function()
+    local function views(name, reduce)
+      local function collect(player, view) view:emit(name(player.team), 1) end
+      return { v = { from = "players", collect = collect, reduce = reduce } }
+    end
+    build(views(same), 1)
+    fails(views(string.lower, error))
+    assert.equal("BLUE GREEN RED", keys "v")
+  end)
+
+  for _, from in ipairs { "players", "u" } do
+    it("keeps the rows from " .. from .. " whose inputs are written again unchanged", function()
+      local function views(member)
+        local function limit(_, view) return view:get("plans", "basic")[member] + 0 end
+        local function copy(_, view) return view:get("plans", "basic") end
+        return { u = map("players", copy, "plans"), v = map(from, limit, "plans") }
+      end
+      for i = 1, 120 do put("players", { ["k" .. i] = 1 }) end -- The join needs a scan.
+      put("plans", { basic = { limit = 1 } })
+      build(views "limit", 1)
+      local before = rows "v"
+      for _ = 1, 2 do
+        put("plans", { basic = { limit = 1 } })
+        put("players", { k1 = 1 })
+        fails(views "typo")
+        assert.same(before, rows "v")
+      end
+      put("players", { k1 = 2 })
+      put("players", { k1 = 2 })
+      fails(views "typo")
+      before.k1 = nil
+      assert.same(before, rows "v")
+    end)
+  end
+
+  for _, from in ipairs { "committed", "earliest" } do
+    it("passes on the deletions that a start from " .. from .. " has skipped", function()
+      local views = { t = map("players", same), u = map("t", same) }
+      views.v = map("players", function(_, view) return view:get("u", "c") end, "u")
+      build(views, 1)
+      put("players", { a = false })
+      if from == "committed" then assert(store:delete_group "g") end
+      views.u = map("t", error)
+      assert.equal("script", select(3, fixture.drain(fixture.script(views, 2), { from = from })))
+      assert.same({ "b c", "b c" }, { keys "u", keys "v" })
+    end)
+  end
+
   it("keeps the rows of a map that it turns into an index", function()
     build({ v = map("players", team_of) }, 1)
     local views = { v = { from = "players", index = function(p, view)

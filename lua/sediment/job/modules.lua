@@ -50,28 +50,33 @@ function modules.add_named(texts, source)
   end
 end
 
---- Call it after the script's top-level code. Appends the texts to the parts of a digest.
----@type fun(texts: table<string, string|false>, parts: table[]): table[]
-function modules.settle(texts, parts)
+--- Call it after the script's top-level code. Returns "+" and a digest of the texts, or "".
+---@type fun(texts: table<string, string|false>): string
+function modules.settle(texts)
+  local parts = {}
   for _, name in ipairs(check.sorted_keys(texts)) do
     values[name] = package.loaded[name]
     if texts[name] then parts[#parts + 1] = { key = name, value = texts[name] } end
   end
-  return parts
+  return parts[1] and "+" .. core.digest("", parts) or ""
 end
 
---- Unloads all modules if one was edited, since the others may refer to it. Only for the command.
+--- Unloads the edited modules, and those that depend on them. Only for the command.
 ---@return boolean is_edited
 function modules.unload_if_edited()
-  local is_edited = false
+  local edited = {}
   for name, text in pairs(last_texts) do
-    last_texts[name] = read(name) or text
-    is_edited = is_edited or last_texts[name] ~= text
+    if (read(name) or text) ~= text then edited[name] = true end
   end
-  for name, text in pairs(last_texts) do
-    if is_edited and text then package.loaded[name] = nil end
+  for _, name in ipairs(check.sorted_keys(last_texts)) do
+    local needed = {}
+    modules.add(needed, name)
+    for other in pairs(edited) do
+      if needed[other] ~= nil then package.loaded[name] = nil end
+    end
   end
-  return is_edited
+  for name in pairs(edited) do last_texts[name] = read(name) end
+  return next(edited) ~= nil
 end
 
 return modules

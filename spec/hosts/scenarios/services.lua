@@ -117,4 +117,6 @@ function scenarios.corrected_rows(store)
   require("view_scenarios").corrected_rows { store = store, sleep = loop.sleep }
 end
 
+function scenarios.failed_close(store) require("view_scenarios").failed_close { store = store } end
+
 return scenarios

@@ -6,7 +6,7 @@ local NO_COMMITS = "the group has no commits of this script in topic '%s'"
 
 local function find_obstacle(job, saved)
   local run = job.run
-  local is_same_script = job.record.newest.views == run.script.plan.code
+  local is_same_script = job.record.newest.views == run.script.plan.text_code
   for _, topic in ipairs(run.script.reads) do
     local has_commits = is_same_script and saved.positions[topic] and not job:lacks_commits(topic)
     if not has_commits then return NO_COMMITS:format(topic) end

@@ -35,7 +35,7 @@ function Job:is_full() return self.bytes >= self.most_bytes end
 
 --- A commit within a record does not cover it, so the next run would repeat it.
 function Job:make_room()
-  if self.bytes >= self.most_bytes then schedule.commit(self.run) end
+  if self:is_full() then schedule.commit(self.run) end
 end
 
 local function can_settle(self) return not (self.is_building or self:has_work()) end
@@ -132,11 +132,11 @@ end
 function Job:describe(facts)
   local failing, scan = 0, scans.first_by(self.views, "since")
   for _, view in ipairs(self.views) do failing = failing + view.failing end
-  facts.views, facts.reads, facts.failing = self.plan.code, #self.run.script.reads, failing
+  facts.views, facts.modules = self.plan.text_code, self.plan.modules
+  facts.reads, facts.failing, facts.ready = #self.run.script.reads, failing, self.is_ready
   facts.building, facts.loading = self.is_building, self.is_loading
   facts.rejected, facts.live = self.failure ~= nil, self.is_building and self.has_all_records
   facts.pending, facts.consistent = scan and scan.since, self.consistent
-  facts.ready = self.is_ready
   self.status = job_commit.status_of(facts, self.run.storage.serial, true)
   self.is_ready, facts.ready = self.status.is_ready, self.status.is_ready
   self.run.counts.failing_rows = failing

@@ -17,6 +17,8 @@ for _, kind in ipairs(KINDS) do FIELDS[kind] = "function" end
 ---@field order string[] the views, each after those that it reads
 ---@field depth integer the length of the longest chain of views
 ---@field code string a digest of all that is known of the script
+---@field text_code string its first part, which is all that release 0.7.0 computes
+---@field modules? string the rest
 ---@field is_known boolean an edit of the script changes that digest
 
 --- Returns nil unless the view has exactly one kind.
@@ -134,10 +136,13 @@ function declaration.complete(script, version)
     depth = math.max(depth, visit(script.views, name, order, depths))
     if depth == math.huge then return ("views: %s: from and with lead to a cycle"):format(name) end
   end
-  local code, is_known = digest(script, order, version), (version or script.schema) ~= nil
+  local plan = { order = order, depth = depth, is_known = (version or script.schema) ~= nil }
+  plan.text_code = digest(script, order, version and version:match "^[^+]*")
+  plan.modules = version and version:match "%+(.+)"
+  plan.code = plan.text_code .. (plan.modules or "")
   script.from, script.on_record = check.sorted_keys(depths), error -- job/view takes the records.
-  script.exactly_once, script.checkpoint, script.schema = true, false, script.schema or code
-  return nil, { order = order, depth = depth, code = code, is_known = is_known }
+  script.exactly_once, script.checkpoint, script.schema = true, false, script.schema or plan.code
+  return nil, plan
 end
 
 return declaration

@@ -29,7 +29,10 @@ end
 ---@param view sediment.view
 ---@return boolean
 function edits.postpones_removal(view)
-  if not (view.is_edited and failures.find_failed_edit(view)) then return false end
+  if not view.is_edited then return false end
+  local is_last_pass = view.memo:get(memo.TRIED) == view.job.plan.code
+    and not (states.repeats_pass(view) or failures.find_failed_edit(view))
+  if is_last_pass then return false end
   states.repeat_pass(view)
   return true
 end
