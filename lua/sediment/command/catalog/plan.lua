@@ -12,14 +12,14 @@ local errors = require "sediment.base.errors"
 
 local plan = {}
 
--- How many replicas a topic has is chosen when it is made, and told where it is not as defined: true then. nil, message, code: there are
+-- How many replicas a topic has is chosen when it is made, and told where it is not as defined: true then. It fails if there are
 -- fewer.
 local function replicas_differ(topic, definition, lines, only_tell)
   local wanted = definition.replication
   if not wanted then return false end
   local has, message, code = errors.catch(require "sediment.kafka.topics".replicas, topic, wanted)
   if code == "policy" and only_tell then return true end
-  if not has then return nil, message, code end
+  if not has then errors.fail(code, message .. "; nothing was changed") end
   if has > wanted then
     lines[#lines + 1] = ("  %s: replication %d, not %d; kafka-reassign-partitions changes it"):format(definition.name, has, wanted)
   end
@@ -30,20 +30,17 @@ end
 local function check_known(definition, described)
   for _, config in ipairs(check.sorted_keys(definition.config)) do
     if not described[config] then
-      return nil, ("topic '%s': config '%s': the cluster has no config of that name"):format(definition.name, config), "unsupported"
+      errors.fail("unsupported", "topic '%s': config '%s': the cluster has no config of that name", definition.name, config)
     end
   end
-  return true
 end
 
 -- What of a topic differs: { kind = "alter", name=, set = { config = value }, reset = { config, ... }, lines = { text, ... } }; "same" when
--- nothing does. nil, message, code.
+-- nothing does.
 local function compare(topic, definition, options, store)
   local name, set, lines, back, reset = definition.name, {}, {}, {}, options.reset
-  local described, message, code = topic:describe()
-  local known
-  if described then known, message, code = check_known(definition, described) end
-  if not known then return nil, message, code end
+  local described = errors.must(topic:describe())
+  check_known(definition, described)
   local count, wanted = topic:partitions(), definition.partitions
   if wanted and wanted ~= count then
     set.partitions, lines[1] = wanted, ("~ %s: partitions %d -> %d"):format(name, count, wanted)
@@ -62,9 +59,7 @@ local function compare(topic, definition, options, store)
         reset and "-> the store's default" or "is not in the file")
     end
   end
-  local other
-  other, message, code = replicas_differ(topic, definition, lines, options.only_tell)
-  if other == nil then return nil, message .. "; nothing was changed", code end
+  local other = replicas_differ(topic, definition, lines, options.only_tell)
   local differs = next(set) or back[1] or (other and options.only_tell)
   return { kind = differs and "alter" or "same", name = name, set = set, reset = back, lines = lines }
 end
@@ -105,39 +100,28 @@ local function first_topic(definition)
   return new_topic(definition)
 end
 
--- A script that decides of keys wants a topic that is compacted: nil, message, code.
+-- A script that decides of keys wants a topic that is compacted, and fails otherwise.
 local function fits(definition, topic)
   local config = definition.config["cleanup.policy"]
   if config == nil and topic then config = topic:config()["cleanup.policy"] end
-  if not definition.policy or not definition.policy.of_keys or (config or ""):find "compact" then return true end
+  if not definition.policy or not definition.policy.of_keys or (config or ""):find "compact" then return end
   local wrong = "topic '%s': policy script '%s' has a key function, but the topic is not compacted; add compact to its cleanup.policy; " ..
     "nothing was changed"
-  return nil, wrong:format(definition.name, definition.policy.name), "policy"
+  errors.fail("policy", wrong, definition.name, definition.policy.name)
 end
 
 local function step_of(store, definition, options)
-  if not store then
-    local fit, message, code = fits(definition)
-    if not fit then return nil, message, code end
-    return first_topic(definition)
-  end
-  local topic, step, message, code
-  topic, message, code = store:topic(definition.name)
-  if topic or code == "unknown_topic" then
-    local fit, why, what = fits(definition, topic)
-    if not fit then return nil, why, what end
-  end
-  if topic then step, message, code = compare(topic, definition, options, store)
-  elseif code == "unknown_topic" then step = new_topic(definition) end
-  if not step then return nil, message, code end
+  local topic = store and errors.unless("unknown_topic", store.topic, store, definition.name)
+  fits(definition, topic)
+  if not store then return first_topic(definition) end
+  local step = topic and compare(topic, definition, options, store) or new_topic(definition)
   if options.only_tell and step.kind ~= "make" then return step end
   return checked(store, step, definition.policy)
 end
 
 -- Those of the store that nobody defines. Its own, such as __consumer_offsets, are nobody's business.
 local function add_unlisted(steps, store, definitions, delete)
-  local names, message, code = store:topics()
-  if not names then return nil, message, code end
+  local names = errors.must(store:topics())
   local defined = {}
   for _, d in ipairs(definitions) do defined[d.name] = true end
   queues.add_topics(store, defined)
@@ -147,7 +131,6 @@ local function add_unlisted(steps, store, definitions, delete)
         or { kind = "same", name = name, lines = { "  " .. name .. " is not in the file" } }
     end
   end
-  return true
 end
 
 --- What must be done: a list of steps, each with `kind` ("make", "alter", "delete", "same"; "put", "replace" for policy scripts), `name`
@@ -158,13 +141,12 @@ function plan.make(store, definitions, options)
   local steps, why, what = policies.steps(store, definitions)
   if not steps then return nil, why, what end
   for _, definition in ipairs(definitions) do
-    local step, message, code = step_of(store, definition, options)
+    local step, message, code = errors.catch(step_of, store, definition, options)
     if not step then return nil, message, code end
     steps[#steps + 1] = step
   end
   if store and options.all then
-    local done, message, code = add_unlisted(steps, store, definitions, options.delete)
-    if not done then return nil, message, code end
+    add_unlisted(steps, store, definitions, options.delete)
   end
   return steps
 end

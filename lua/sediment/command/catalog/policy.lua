@@ -1,5 +1,6 @@
 -- sediment policy: the policy scripts that a store keeps (docs/policies.md).
 local arguments = require "sediment.command.options.arguments"
+local errors = require "sediment.base.errors"
 local impact = require "sediment.command.terminal.impact"
 local input = require "sediment.base.user_file"
 local json = require "sediment.command.terminal.json"
@@ -24,8 +25,7 @@ end
 -- Names of the topics that have each script.
 local function users_of_all(store)
   local users = {}
-  local names, message, code = store:topics()
-  if not names then return nil, message, code end
+  local names = errors.must(store:topics())
   for _, name in ipairs(names) do
     local topic = store:topic(name)
     local config = topic and topic:config()                   -- else it was deleted just now
@@ -37,10 +37,7 @@ local function users_of_all(store)
 end
 
 local function list(store, as_json)
-  local names, users, message, code
-  names, message, code = store:policies()
-  if names then users, message, code = users_of_all(store) end
-  if not users then return nil, message, code end
+  local names, users = errors.must(store:policies()), users_of_all(store)
   local rows = { { "script", "topics" } }
   for _, name in ipairs(names) do
     if as_json then json.print { script = name, topics = users[name] or {} }
@@ -51,8 +48,7 @@ local function list(store, as_json)
 end
 
 local function show(store, name, as_json)
-  local script, message, code = store:policy(name)
-  if not script then return nil, message, code end
+  local script = errors.must(store:policy(name))
   if as_json then json.print { script = name, text = script } else io.stdout:write(script) end
   return 0
 end
@@ -71,8 +67,7 @@ local function put(store, name, file)
 end
 
 local function remove(store, name)
-  local done, message, code = store:policy(name, false)
-  if not done then return nil, message, code end
+  errors.must(store:policy(name, false))
   text.complain("sediment policy", ("deleted policy script '%s'"):format(name))
   return 0
 end

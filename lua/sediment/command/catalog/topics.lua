@@ -2,6 +2,7 @@
 local arguments = require "sediment.command.options.arguments"
 local change = require "sediment.command.catalog.topic_change"
 local check = require "sediment.base.check"
+local errors = require "sediment.base.errors"
 local json = require "sediment.command.terminal.json"
 local stores = require "sediment.command.store.stores"
 local text = require "sediment.command.terminal.text"
@@ -42,12 +43,11 @@ local function row_of(t)
 end
 
 local function list(store, as_json)
-  local names, message, code = store:topics()
-  if not names then return nil, message, code end
+  local names = errors.must(store:topics())
   local rows = { { "topic", "partitions", "segments", "offsets", "size", "cleanup.policy" } }
   for _, name in ipairs(names) do
-    local topic, stats, config
-    topic, message, code = store:topic(name)
+    local stats, config
+    local topic, message, code = store:topic(name)
     if topic then stats, message, code = topic:stats() end
     if stats then config, message, code = topic:config() end
     if config and as_json then json.print(totals_of(name, stats, config))
@@ -76,12 +76,8 @@ local function print_configs(configs)
 end
 
 local function describe(store, name, as_json)
-  local topic, message, code = store:topic(name)
-  if not topic then return nil, message, code end
-  local stats, configs
-  stats, message, code = topic:stats()
-  if stats then configs, message, code = topic:describe() end
-  if not configs then return nil, message, code end
+  local topic = errors.must(store:topic(name))
+  local stats, configs = errors.must(topic:stats()), errors.must(topic:describe())
   if as_json then
     local partitions = {}
     for p, s in pairs(stats.partitions) do partitions[p + 1], s.partition = s, p end
@@ -101,8 +97,7 @@ end
 
 local function delete(store, name)
   local contents = impact.topic(store, name)
-  local done, message, code = store:delete_topic(name)
-  if not done then return nil, message, code end
+  errors.must(store:delete_topic(name))
   text.complain("sediment topics", "deleted " .. contents)
   local tier = store:tier()
   if tier and tier.pending_deletions > 0 then
@@ -114,7 +109,7 @@ end
 local function execute(given)
   if change.is_requested(given) then return change.execute(given) end
   if given.delete and not given.topic then return nil, "--delete requires a topic name", "usage" end
-  return stores.with(given, { readonly = not given.delete }, function(store)
+  return errors.catch(stores.with, given, { readonly = not given.delete }, function(store)
     if given.delete then return delete(store, given.topic) end
     if given.topic then return describe(store, given.topic, given.json) end
     return list(store, given.json)

@@ -133,10 +133,10 @@ function cat.execute(given)
     "but --partition is a directory", "usage" end
   local options = options_of(given)
   if not given.topic then
-    return errors.catch(function() return over(source.of_partition(given.partition, options, sediment.open_partition), given) end)
+    return over(source.of_partition(given.partition, options, sediment.open_partition), given)
   end
   return stores.with(given, { readonly = true }, function(store)
-    return errors.catch(function() return over(source_of(store, given, options), given, store) end)
+    return over(source_of(store, given, options), given, store)
   end)
 end
 

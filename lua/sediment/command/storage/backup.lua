@@ -1,6 +1,7 @@
 -- sediment backup: a copy of a store that is in use.
 local address = require "sediment.base.address"
 local arguments = require "sediment.command.options.arguments"
+local errors = require "sediment.base.errors"
 local meter = require "sediment.command.terminal.meter"
 local stores = require "sediment.command.store.stores"
 local text = require "sediment.command.terminal.text"
@@ -20,11 +21,9 @@ end
 function backup.execute(given)
   if address.is_cluster(given.to) then return nil, "a backup needs a local directory; " ..
     "`sediment copy` copies topics to a cluster", "usage" end
-  local place, wrong, usage = stores.place(given.to)
-  if not place then return nil, wrong, usage end
+  errors.must(stores.place(given.to))
   return stores.with(given, { readonly = true }, function(store)
-    local done, message, code = meter.on_terminal(given, store.backup, store, given.to)
-    if not done then return nil, message, code end
+    errors.must(meter.on_terminal(given, store.backup, store, given.to))
     local tier = store:tier()
     if tier then
       text.complain("sediment backup", ("notice: remote segments are not copied; the backup reads them from %s " ..

@@ -1,6 +1,7 @@
 -- sediment verify: reads everything, and tells what is damaged.
 local sediment = require "sediment"
 local arguments = require "sediment.command.options.arguments"
+local errors = require "sediment.base.errors"
 local json = require "sediment.command.terminal.json"
 local meter = require "sediment.command.terminal.meter"
 local stores = require "sediment.command.store.stores"
@@ -38,8 +39,8 @@ local function note_outage(problems)
   end
 end
 
-local function tell(given, report, message, code)
-  if not report then return nil, message, code end
+local function tell(given, object, options)
+  local report = errors.must(meter.on_terminal(given, object.verify, object, options))
   note_outage(report.problems)
   if given.json then
     json.print(report)
@@ -56,15 +57,11 @@ end
 function verify.execute(given)
   if given.partition then
     if given.topic or given.store then return nil, "--partition cannot be combined with a store or a topic", "usage" end
-    local partition, message, code = sediment.open_partition(given.partition)
-    if not partition then return nil, message, code end
-    local status
-    status, message, code = tell(given, meter.on_terminal(given, partition.verify, partition))
-    partition:close()
-    return status, message, code
+    local partition = errors.must(sediment.open_partition(given.partition))
+    return errors.with_cleanup(function() partition:close() end, tell, given, partition)
   end
   return stores.with(given, { readonly = true }, function(store)
-    return tell(given, meter.on_terminal(given, store.verify, store, { topic = given.topic }))
+    return tell(given, store, { topic = given.topic })
   end)
 end
 
