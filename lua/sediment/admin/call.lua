@@ -41,9 +41,7 @@ end
 function call.each_topic(store, visit)
   local open = check.is_local(store) and core.peek_topic or store.topic
   for _, name in ipairs(errors.must(store:topics())) do
-    local _, message, code =
-      errors.catch(function() visit(name, errors.must(open(store, name))) end)
-    if code and code ~= "unknown_topic" then errors.fail(code, message) end
+    errors.unless("unknown_topic", function() visit(name, errors.must(open(store, name))) end)
   end
 end
 

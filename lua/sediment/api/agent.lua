@@ -44,24 +44,9 @@ end
 
 -- ------------------------------------------------------------------------------------------------------------------------------ reading
 
--- What an iterator raises, as results.
-local function failure(raised)
-  local found, message, code = pcall(function() return raised.message, raised.code end)
-  if type(raised) == "string" or not (found and code) then error(raised, 0) end
-  return nil, message, code
-end
-
-local function calmly(iterator)
-  local function results(ok, first, ...)
-    if ok then return first, ... end
-    return failure(first)
-  end
-  return function() return results(pcall(iterator)) end
-end
-
 -- Both kinds of readers: what gives the next record, or nil, or nil, message, code.
 local function reader_of(records, is_exact)
-  return { next = calmly(function() return records:next(is_exact) end), stop = function() records:suspend() end }
+  return { next = function() return errors.catch(records.next, records, is_exact) end, stop = function() records:suspend() end }
 end
 
 local function log_reader_of(reader)
@@ -153,7 +138,7 @@ function of_store.consumer(opened, number, its_options)
 end
 
 function readers.records(topic, its_options, is_exact)
-  local records, message, code = calmly(function() return Resumable.open(topic, its_options) end)()
+  local records, message, code = errors.catch(Resumable.open, topic, its_options)
   return records and reader_of(records, is_exact), message, code
 end
 

@@ -85,8 +85,7 @@ end
 --- Raises error objects.
 ---@param schema sediment.registry.schema
 function Saved:add(schema)
-  local _, message, code = errors.catch(write, self.locate(), schema)
-  if code and code ~= "readonly" then errors.fail(code, message) end
+  errors.unless("readonly", write, self.locate(), schema)
   remember(self, schema)
 end
 

@@ -80,8 +80,7 @@ function put.execute(given)
   local value = is_new and value_of(given)
   return stores.with(given, { create = is_new, maintains = true }, function(store)
     if is_new then text.complain("sediment put", "created the store " .. stores.path(given)) end
-    local topic, message, code = store:topic(given.topic)
-    if code ~= "unknown_topic" then must(topic, message, code) end
+    local topic = errors.unless("unknown_topic", store.topic, store, given.topic)
     value = value or value_of(given, topic)
     local state = shared_tables.open_kv(store, given.topic)
     if not topic then
