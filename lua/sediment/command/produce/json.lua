@@ -98,11 +98,11 @@ end
 local function read_object(stream)
   while true do
     local names, values = {}, {}
-    local ok, result = pcall(scanner.scan, stream.buffer, stream.at, names, values)
-    if ok then return result, names, values end
-    if type(result) ~= "table" then error(result, 0) end
-    if result.at <= #stream.buffer or not refill(stream) then
-      reject(stream, result.at, result.expected)
+    local after, failed_at, expected = core.json_scan(stream.buffer, stream.at, names, values)
+    if after then return after, names, values end
+    -- A position past the end means that the text is incomplete.
+    if failed_at <= #stream.buffer or not refill(stream) then
+      reject(stream, failed_at, expected)
     end
     -- Scanning is slow, so a large object is scanned again only once its end has arrived.
     while #stream.buffer > LARGE_OBJECT and not scanner.is_closed(stream.buffer) do
