@@ -1,6 +1,4 @@
 -- The metrics of the jobs that programs host, and of all jobs with views.
-local function field(name) return function(job) return job[name] end end
-
 -- A process that is killed leaves its status, but not its place in the group.
 local function is_running(job, group)
   return job.state == "running" and group.members > 0 and 1 or 0
@@ -8,17 +6,17 @@ end
 
 local jobs = {}
 
---- Each is { name, type, help, function(job, group) that returns the value or nil }.
+--- Each is { name, type, help, field or function(job, group) that returns the value or nil }.
 jobs.METRICS = {
   { "job_running", "gauge", "1 if a process runs the job.", is_running },
   { "job_failed", "gauge", "1 if an error has stopped the job, or an edit of its views has failed.",
     function(job) return job.state == "failed" and 1 or 0 end },
   { "job_records_total", "counter", "Records that the current run has committed.",
-    field "records" },
+    "records" },
   { "job_dead_letters_total", "counter", "Of those, the records on which the script failed.",
-    field "dead_letters" },
+    "dead_letters" },
   { "job_late_records_total", "counter", "Of those, the records that were late for a window.",
-    field "late" },
+    "late" },
   { "job_warnings", "gauge", "Warnings of the current run.",
     function(job) return #(job.warnings or {}) end },
 }
@@ -32,7 +30,7 @@ jobs.VIEW_METRICS = {
   { "job_consistent_since", "gauge", "The commit since which its views are snapshots, or 0.",
     function(status) return status.consistent or 0 end },
   { "job_failing_rows", "gauge", "Rows and groups that the views lack because they fail.",
-    field "failing" },
+    "failing" },
 }
 
 return jobs

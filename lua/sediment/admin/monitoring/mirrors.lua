@@ -53,8 +53,6 @@ function mirrors.route(mirror)
   return (mirror.role == "source" and "to " or "from ") .. mirror.peer
 end
 
-local function field(name) return function(mirror) return mirror[name] end end
-
 local function is_in(state) return function(mirror) return mirror.state == state and 1 or 0 end end
 
 local function unsent_seconds(mirror, now)
@@ -62,20 +60,20 @@ local function unsent_seconds(mirror, now)
   return ms and ms / 1000
 end
 
---- Each is { name, type, help, function(mirror, now) that returns the value or nil }.
+--- Each is { name, type, help, field or function(mirror, now) that returns the value or nil }.
 mirrors.METRICS = {
-  { "mirror_lag", "gauge", "Offsets of the source that are not mirrored yet.", field "lag" },
+  { "mirror_lag", "gauge", "Offsets of the source that are not mirrored yet.", "lag" },
   { "mirror_oldest_unsent_age_seconds", "gauge", "Age of the oldest unsent record; 0 without one.",
     unsent_seconds },
   { "mirror_success_timestamp_seconds", "gauge",
     "Time when the mirror last made progress or found nothing to do; 0 if it never has.",
     function(mirror) return (mirror.success_ms or 0) / 1000 end },
-  { "mirror_records_total", "counter", "Records mirrored.", field "records" },
-  { "mirror_errors_total", "counter", "Failed attempts.", field "errors" },
+  { "mirror_records_total", "counter", "Records mirrored.", "records" },
+  { "mirror_errors_total", "counter", "Failed attempts.", "errors" },
   { "mirror_lost_records_total", "counter",
-    "Offsets that the source deleted before they were mirrored.", field "lost" },
+    "Offsets that the source deleted before they were mirrored.", "lost" },
   { "mirror_dead_letters_total", "counter", "Records sent to the dead-letter topic.",
-    field "rejected" },
+    "rejected" },
   { "mirror_warnings", "gauge", "Conditions that the mirror currently warns about.",
     function(mirror) return #(mirror.warnings or {}) end },
   { "mirror_running", "gauge", "1 if the mirror last reported that it runs.", is_in "running" },

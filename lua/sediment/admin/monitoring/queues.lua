@@ -22,26 +22,25 @@ local must = errors.must
 local HAS_WORKERS = "group '%s' has active members; stop them first"
 
 local function seconds(ms) return ms and ms / 1000 end
-local function field(name) return function(stats) return stats[name] end end
 
---- Each is { name, type, help, function(stats) that returns the value or nil }.
+--- Each is { name, type, help, field or function(stats) that returns the value or nil }.
 queues.METRICS = {
-  { "queue_backlog", "gauge", "Offsets that no worker has reached.", field "backlog" },
-  { "queue_leased_tasks", "gauge", "Tasks that a worker has.", field "leased" },
-  { "queue_waiting_tasks", "gauge", "Tasks that await a retry.", field "waiting" },
-  { "queue_delayed_records", "gauge", "Records that await their delay.", field "delayed" },
+  { "queue_backlog", "gauge", "Offsets that no worker has reached.", "backlog" },
+  { "queue_leased_tasks", "gauge", "Tasks that a worker has.", "leased" },
+  { "queue_waiting_tasks", "gauge", "Tasks that await a retry.", "waiting" },
+  { "queue_delayed_records", "gauge", "Records that await their delay.", "delayed" },
   { "queue_oldest_age_seconds", "gauge", "How long the oldest unfinished record has been ready.",
     function(stats) return seconds(stats.oldest_ms) end },
   { "queue_dead_letters", "gauge", "Dead letters that were not offered again or deleted.",
-    field "dead_letters" },
+    "dead_letters" },
   { "queue_dead_letters_total", "counter", "Records that became dead letters.",
-    field "dead_letters_total" },
+    "dead_letters_total" },
   { "queue_expired_records_total", "counter", "Records whose ttl passed before they were finished.",
-    field "expired" },
+    "expired" },
   { "queue_lost_records_total", "counter", "Offsets that were deleted before they were finished.",
-    field "lost" },
+    "lost" },
   { "queue_resets_total", "counter", "Times that its topic or state was recreated or truncated.",
-    field "resets" },
+    "resets" },
   { "queue_paused", "gauge", "1 if it is paused.",
     function(stats) return not stats.error and (stats.paused and 1 or 0) or nil end },
   { "queue_unreadable", "gauge", "1 if the queue's state is missing or cannot be read.",
