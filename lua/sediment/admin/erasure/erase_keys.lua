@@ -58,7 +58,7 @@ function erase_keys.check_absent(topic, absent, has_windows)
     end
   end
   if not next(missed) then return end
-  keys.scan(topic, { on_progress = function() end }, function(_, _, key, value)
+  keys.scan(topic, {}, function(_, _, key, value)
     if has_windows then key = erase_windows.key_of(key) end
     if value and missed[key] then errors.fail("not_found", "%s", missed[key]) end
   end)

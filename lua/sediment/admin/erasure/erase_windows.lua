@@ -6,7 +6,7 @@ local erase_windows = { HEADER_KEY = "t" }
 
 local WINDOW_KEY = "^w" .. ("%d"):rep(13) .. "(.*)$"
 local HEADER = '^{.*"job":"[%w_]+","size_ms":%d+,"step_ms":%d+,"format":'
-local ALL_RECORDS = { isolation = "uncommitted", on_progress = function() end }
+local ALL_RECORDS = { isolation = "uncommitted" }
 
 ---@param stored? string
 ---@return string? key as it was passed to window:add

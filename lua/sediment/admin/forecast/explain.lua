@@ -213,7 +213,7 @@ function explain.topic(topic, given)
   local context, store = context_of(topic, options), core.store_of(topic)
   local status, count = must(core.store_status(store)), must(topic:partitions())
   if context.key and context.config["key.expiry"] then
-    local latest = errors.catch(keys.latest, topic, context.key, { on_progress = function() end })
+    local latest = errors.catch(keys.latest, topic, context.key, {})
     context.deadline = latest and latest.value and latest.headers and core.deadline(latest.headers)
   end
   local result = {

@@ -12,7 +12,7 @@ local must = errors.must
 ---@class sediment.lookup_options
 ---@field partition? integer
 ---@field isolation? "committed"|"uncommitted"
----@field on_progress fun(done: number, total: integer)
+---@field on_progress? fun(done: number, total: integer)
 
 --- Takes the partition, offset, key, value, timestamp and headers. Returns true to stop.
 ---@alias sediment.record_visitor fun(...: any): boolean?
@@ -31,7 +31,7 @@ function keys.scan(topic, options, visit)
         topic:records { partition = p, from = from, to = stop, isolation = options.isolation }
       do
         if visit(p, offset, key, value, timestamp, headers) then return end
-        if offset >= report_at then
+        if offset >= report_at and options.on_progress then
           report_at = offset + 10000
           options.on_progress(p + (offset - start) / (stop - start), count)
         end

@@ -14,7 +14,6 @@ local registry = lazy.require "sediment.registry"
 
 local naming = {}
 
-local QUIET = { on_progress = function() end }
 local CACHED_KEYS = 10000
 local AMBIGUOUS = "nothing was erased, because key '%s' is ambiguous: %s. List the stored keys "
   .. "with `sediment cat --key-format base64`, and erase them with that format"
@@ -83,7 +82,7 @@ function naming.spellings(topic, format, given, store)
     if not format or format.encode then found[naming.wanted(format, name)] = name end
   end
   if not format or format.encode then return found end
-  local options = check.copy_with(QUIET, "isolation", "uncommitted") -- Those are on disk too.
+  local options = { isolation = "uncommitted" } -- Those are on disk too.
   local has_windows = erase_windows.has_header(topic)
   keys.scan(topic, options, function(_, _, key)
     if has_windows then key = erase_windows.key_of(key) end
@@ -138,7 +137,7 @@ function naming.hint(topic, format, names, limit, has_windows)
     by_appearance[appearance(name) or ""] = name
     if name:find "^%s*{" then objects[normalize(name)] = name end
   end
-  keys.scan(topic, QUIET, function(_, _, key, value)
+  keys.scan(topic, {}, function(_, _, key, value)
     if has_windows then key = erase_windows.key_of(key) end
     if key and format then
       local text = errors.catch(format.text, key)
@@ -166,7 +165,7 @@ end
 ---@return boolean
 function naming.has_similar(topic, name, has_windows)
   local looks, found = appearance(name), false
-  keys.scan(topic, QUIET, function(_, _, key, value)
+  keys.scan(topic, {}, function(_, _, key, value)
     if has_windows then key = erase_windows.key_of(key) end
     found = key ~= nil and value ~= nil and appearance(key) == looks
     return found
@@ -190,7 +189,7 @@ end
 ---@param until_ms? integer
 function naming.check_keyless(topic, format, until_ms)
   if not (format and format.has_keyless_events) then return end
-  keys.scan(topic, QUIET, function(p, offset, key, value, timestamp)
+  keys.scan(topic, {}, function(p, offset, key, value, timestamp)
     if key or timestamp > (until_ms or timestamp) then return end
     formats.value_text(format, value, p, offset)
   end)

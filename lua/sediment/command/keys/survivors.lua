@@ -23,7 +23,7 @@ local BUDGET_BYTES, BYTES_PER_KEY = 2 * 1024 * 1024, 256
 ---@param visit sediment.record_visitor
 local function scan(topic, query, visit)
   local prefix, time = query.prefix, query.at and query.at.time or math.huge
-  keys.scan(topic, { on_progress = function() end }, function(p, offset, key, value, at, headers)
+  keys.scan(topic, {}, function(p, offset, key, value, at, headers)
     if key and at <= time and (not prefix or key:sub(1, #prefix) == prefix) then
       return visit(p, offset, key, value, at, headers)
     end

@@ -94,7 +94,7 @@ local function find_unlisted(self, truncations)
   if not may_have_older then return nil end
   sink:finish()
   local key_format = formats.open(sink.store, sink.given)
-  keys.scan(sink.topic, { on_progress = function() end }, function(_, _, stored, value, ms)
+  keys.scan(sink.topic, {}, function(_, _, stored, value, ms)
     local key = errors.catch(formats.key_text, key_format, stored)
     if not key then return end
     local at = truncations:position(key)
