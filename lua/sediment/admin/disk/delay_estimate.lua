@@ -43,14 +43,13 @@ local function may_await(store, name)
   local topic, now, found = core.peek_topic(store, name), core.now(store), false
   local stats = topic and topic:stats()
   for p, its in pairs(stats and stats.partitions or {}) do
-    local function sample(from, to)
-      local range = { partition = p, from = from, to = to, isolation = "uncommitted" }
+    local function sample(range)
       for _, _, _, _, headers in topic:records(range) do -- luacheck: ignore 512
         found = found or (layout.delay_of { headers = headers } or 0) > now
         return
       end
     end
-    local code = write_rate.each_stride(write_rate.start_of(its), its.log_end_offset, sample)
+    local code = write_rate.each_stride(p, write_rate.start_of(its), its.log_end_offset, sample)
     if code or found then return true end
   end
   return false

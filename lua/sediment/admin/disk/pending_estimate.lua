@@ -22,8 +22,7 @@ local function records_of(topic)
   for p, its in pairs(stats and stats.partitions or {}) do
     local first = write_rate.start_of(its)
     size, count = size + its.size, count + its.log_end_offset - first
-    write_rate.each_stride(first, its.log_end_offset, function(from, to)
-      local range = { partition = p, from = from, to = to, isolation = "uncommitted" }
+    write_rate.each_stride(p, first, its.log_end_offset, function(range)
       for _, key, value, _, headers in topic:records(range) do -- luacheck: ignore 512
         sampled, samples = sampled + write_rate.record_bytes(key, value, headers), samples + 1
         return

@@ -12,9 +12,8 @@ local TOMBSTONE_FACTOR = 2.5 -- Once keys expire, their tombstones about double 
 local FEW_BYTES = 4096 -- Some stray deletions are no load.
 
 -- Each record stands for as many as its stride has left, judging by the gaps between the first few.
-local function read_stride(topic, p, from, to)
-  local run, reached = {}, to
-  local range = { partition = p, from = from, to = to, isolation = "uncommitted" }
+local function read_stride(topic, range)
+  local run, reached = {}, range.to
   for offset, key, value, time, headers in topic:records(range) do
     local deadline = value and time >= 0 and headers and core.deadline(headers)
     run[#run + 1] = {
@@ -27,9 +26,9 @@ local function read_stride(topic, p, from, to)
       break
     end
   end
-  local first = run[1] and run[1].offset or from
+  local first = run[1] and run[1].offset or range.from
   for _, it in ipairs(run) do
-    local count = (to - first) / (reached - first)
+    local count = (range.to - first) / (reached - first)
     it.bytes, it.tombstone_bytes = it.bytes * count, it.tombstone_bytes * count
   end
   return run
@@ -37,8 +36,8 @@ end
 
 local function read_runs(topic, p, start, limit)
   local runs, bytes = {}, 0
-  local code = write_rate.each_stride(start, limit, function(from, to)
-    runs[#runs + 1] = read_stride(topic, p, from, to)
+  local code = write_rate.each_stride(p, start, limit, function(range)
+    runs[#runs + 1] = read_stride(topic, range)
     for _, it in ipairs(runs[#runs]) do bytes = bytes + it.bytes end
   end)
   return runs, bytes, code

@@ -42,15 +42,17 @@ function write_rate.start_of(stats)
 end
 
 --- Calls `f` for each of some evenly sized ranges of offsets, `to` being exclusive.
+---@param p integer
 ---@param first integer
 ---@param limit integer
----@param f fun(from: integer, to: integer)
+---@param f fun(range: table) gets the options for topic:records
 ---@return string? code if records could not be read
-function write_rate.each_stride(first, limit, f)
+function write_rate.each_stride(p, first, limit, f)
   local count = math.min(STRIDES, limit - first)
   local function edge(i) return first + math.floor((limit - first) * (i / count)) end
   for i = 1, count do
-    local _, _, code = errors.catch(f, edge(i - 1), edge(i))
+    local range = { partition = p, from = edge(i - 1), to = edge(i), isolation = "uncommitted" }
+    local _, _, code = errors.catch(f, range)
     -- Retention may have moved the log start meanwhile.
     if code and code ~= "offset_out_of_range" then return code end
   end
@@ -58,8 +60,7 @@ end
 
 -- Adds the first dated record of each stride, and the last record.
 local function sample(samples, topic, p, first, limit)
-  local function add(from, to)
-    local range = { partition = p, from = from, to = to, isolation = "uncommitted" }
+  local function add(range)
     local undated, it, count, bytes = 0, nil, 0, 0
     for offset, key, value, time, headers in topic:records(range) do
       it = it or time >= 0 and { offset = offset, time = time } or nil
@@ -72,8 +73,8 @@ local function sample(samples, topic, p, first, limit)
     end
     if it then samples[#samples + 1], it.bytes = it, bytes / count end
   end
-  return write_rate.each_stride(first, limit - 1, add)
-    or write_rate.each_stride(math.max(first, limit - 1), limit, add)
+  return write_rate.each_stride(p, first, limit - 1, add)
+    or write_rate.each_stride(p, math.max(first, limit - 1), limit, add)
 end
 
 --- The time that sorted timestamps cover. A gap near either end counts for no more than the longest
