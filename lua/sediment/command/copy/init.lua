@@ -33,11 +33,7 @@ share one target topic. Both use transactions on a cluster, and do not compare t
 
 local REPLICAS_MOST = 32767                -- a topic's, in Kafka's protocol
 
-local function replicas(word)
-  local n = arguments.whole(word)
-  if n and n >= 1 and n <= REPLICAS_MOST then return n end
-  return nil, ("'%s' is not a number of replicas, from 1 to %d"):format(word, REPLICAS_MOST)
-end
+local replicas = arguments.between(1, REPLICAS_MOST, "a number of replicas, from 1 to " .. REPLICAS_MOST)
 
 function copy.define(command)
   command:argument("source", "A store directory, a partition directory, or kafka://HOST:PORT."):argname "SOURCE"

@@ -118,11 +118,8 @@ end
 
 --- -p N
 function arguments.partition_number(command, description)
-  command:option("-p --partition", description or "This partition only."):argname("N"):convert(function(word)
-    local n = arguments.whole(word)
-    if n and n < 2 ^ 31 then return n end
-    return nil, "'" .. word .. "' is not a partition number"
-  end)
+  local number = arguments.between(0, 2 ^ 31 - 1, "a partition number")
+  command:option("-p --partition", description or "This partition only."):argname("N"):convert(number)
 end
 
 --- --json
@@ -151,6 +148,15 @@ end
 function arguments.name(word)
   if word ~= "" then return word end
   return nil, "a name expected, got ''"
+end
+
+--- Returns a converter for a whole number within bounds. `what` describes such a number.
+function arguments.between(least, most, what)
+  return function(word)
+    local n = arguments.whole(word)
+    if n and n >= least and n <= most then return n end
+    return nil, "'" .. word .. "' is not " .. what
+  end
 end
 
 --- A whole number of 0 or more, for convert.

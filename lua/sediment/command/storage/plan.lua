@@ -21,14 +21,7 @@ needs no store.]]
 
 local CALCULATOR = { "retention_bytes", "segment_bytes", "partitions", "replication", "compact" }
 
----@param word string
----@return integer? count
----@return string? message
-local function positive(word)
-  local n = arguments.whole(word)
-  if n and n > 0 and n <= 1000000 then return n end
-  return nil, "'" .. word .. "' is not a number from 1 to 1,000,000"
-end
+local positive = arguments.between(1, 1000000, "a number from 1 to 1,000,000")
 
 ---@param command table
 function plan.define(command)
