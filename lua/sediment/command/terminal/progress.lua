@@ -6,14 +6,10 @@ local text = require "sediment.command.terminal.text"
 local Progress = {}
 Progress.__index = Progress
 
+local STDERR = io.stderr                   -- A script may replace io.stderr.
 local DRAW_MS, SAY_MS = 100, 10 * 1000    -- at most so often: on a terminal; elsewhere
 local RATE_MS = 2000                      -- a rate is taken over this, up to twice this
 local BAR_MIN, BAR_MAX = 5, 20
-
-local function succeeds(command)
-  local ok = os.execute(command)
-  return ok == true or ok == 0
-end
 
 local function columns()
   local pipe = io.popen "stty size <&2 2> /dev/null"
@@ -25,7 +21,7 @@ end
 
 --- Begins. `lag()` tells how many offsets are ahead; `quiet`: nothing is written.
 function Progress.new(name, lag, quiet)
-  local terminal = not quiet and succeeds "test -t 2"
+  local terminal = not quiet and core.is_terminal(STDERR)
   local now = core.monotonic_ms()
   local self = {
     name = name, lag = lag, quiet = quiet, terminal = terminal, width = terminal and columns(), drawn = false,
