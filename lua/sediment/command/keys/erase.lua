@@ -29,6 +29,12 @@ function erase.define(command)
   arguments.quiet(command)
 end
 
+---@param names? string[]
+---@param format string
+local function print_each(names, format)
+  for _, name in ipairs(names or {}) do print(format:format(text.escaped(name))) end
+end
+
 ---@param report sediment.erasure
 ---@param key_format? string
 local function show(report, key_format)
@@ -58,28 +64,15 @@ local function show(report, key_format)
   if report.horizon then
     print("  each key in its tombstone, until the delete horizon " .. units.time(report.horizon))
   end
-  for _, group in ipairs(report.held_by or {}) do
-    print(("  each key in its tombstone, until group '%s' has read it"):format(text.escaped(group)))
-  end
+  print_each(report.held_by, "  each key in its tombstone, until group '%s' has read it")
   print "  each key in table snapshots, until their tables write them again"
   print "  the values in open tables, and in snapshots that they write before their next update"
   print "  the values in backups, copies, freed disk blocks and programs that have read them"
-  for _, name in ipairs(report.kept_checkpoints) do
-    print(("  possible copies in the checkpoint of the job '%s'"):format(text.escaped(name)))
-  end
-  for _, name in ipairs(report.output_topics or {}) do
-    print(("  possible copies in topic '%s', the output of a job"):format(text.escaped(name)))
-  end
-  for _, name in ipairs(report.other_topics) do
-    print(
-      ("  possible copies in topic '%s', which has the same key or could not be searched"):format(
-        text.escaped(name)
-      )
-    )
-  end
-  for _, name in ipairs(report.other_directories) do
-    print(("  copies in the directory '%s', which belongs to no topic"):format(text.escaped(name)))
-  end
+  print_each(report.kept_checkpoints, "  possible copies in the checkpoint of the job '%s'")
+  print_each(report.output_topics, "  possible copies in topic '%s', the output of a job")
+  print_each(report.other_topics,
+    "  possible copies in topic '%s', which has the same key or could not be searched")
+  print_each(report.other_directories, "  copies in the directory '%s', which belongs to no topic")
 end
 
 --- Erases every spelling of the keys. The report names the absent keys as the command line has.
