@@ -42,12 +42,10 @@ mirror_status.blocking = {} ---@type table<string, true>
 --- function(mirror, store, topic), which returns whether the mirror writes that topic.
 mirror_status.started = setmetatable({}, { __mode = "k" }) ---@type table<table, function>
 
-mirror_status.shorten = status_text.shorten
-
 ---@param path string of the other store
 ---@param topic string
 ---@return string
-function mirror_status.peer(path, topic) return mirror_status.shorten(path .. " " .. topic) end
+function mirror_status.peer(path, topic) return status_text.shorten(path .. " " .. topic) end
 
 local host ---@type string?
 

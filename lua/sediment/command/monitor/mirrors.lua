@@ -18,7 +18,11 @@ end
 
 local age = units.age
 
-local function add_problems(list, mirror, now)
+--- Appends a sentence without its period for each problem.
+---@param list string[]
+---@param mirror table
+---@param now integer
+function section.add_problems(list, mirror, now)
   local function add(format, ...)
     list[#list + 1] = ("Mirror '%s' of %s "):format(mirror.name, mirror.topic) .. format:format(...)
   end
@@ -39,13 +43,6 @@ local function add_problems(list, mirror, now)
     add("has sent %s to its dead-letter topic", text.count(mirror.rejected, "record"))
   end
   for _, warning in ipairs(mirror.warnings or {}) do add("warns: %s", warning) end
-end
-
---- Appends a sentence without its period for each problem.
----@param list string[]
----@param plan table
-function section.add_problems(list, plan)
-  for _, mirror in ipairs(plan.mirrors) do add_problems(list, mirror, plan.now) end
 end
 
 local function write_row(write, mirror, now)

@@ -206,8 +206,8 @@ end
 function page.render(path, plan)
   local write, parts = html.writer()
   local alerts, risks, rows = alerts_of(plan), plan_command.risks(plan.groups_at_risk), 0
-  mirrors.add_problems(risks, plan)
-  queues.add_problems(risks, plan)
+  for _, mirror in ipairs(plan.mirrors) do mirrors.add_problems(risks, mirror, plan.now) end
+  for _, stats in ipairs(plan.queues) do queues.add_problems(risks, stats) end
   local function rank(t) return t.topic:find "^__" and -1 or t.actual or 0 end
   table.sort(plan.topics, function(a, b)
     if rank(a) == rank(b) then return a.topic < b.topic end

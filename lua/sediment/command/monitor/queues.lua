@@ -9,7 +9,10 @@ local HEADINGS = { "Backlog", "Leased", "Waiting", "Delayed", "Oldest", "Dead le
 
 local age = units.age
 
-local function add_problems(list, stats)
+--- Appends a sentence without its period for each problem.
+---@param list string[]
+---@param stats table
+function section.add_problems(list, stats)
   local function add(format, ...)
     list[#list + 1] = ("Queue '%s' of %s "):format(stats.group, stats.topic) .. format:format(...)
   end
@@ -21,13 +24,6 @@ local function add_problems(list, stats)
   if stats.dead_letters > 0 then add("has %s", text.count(stats.dead_letters, "dead letter")) end
   if stats.lost > 0 then add("has lost up to %s", text.count(stats.lost, "unfinished record")) end
   if stats.resets > 0 then add "has had its topic or state recreated or truncated" end
-end
-
---- Appends a sentence without its period for each problem.
----@param list string[]
----@param plan table
-function section.add_problems(list, plan)
-  for _, stats in ipairs(plan.queues) do add_problems(list, stats) end
 end
 
 local function write_row(write, stats)
