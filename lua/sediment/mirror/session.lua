@@ -338,7 +338,7 @@ end
 function Session:close()
   self.chunk:free()
   self.records:free()
-  self.sender:close()
+  if self.target.tbl then self.target.tbl:close() end
 end
 
 return Session

@@ -96,6 +96,4 @@ function Sender:reconcile() return reconcile.run(self.session) end
 --- Call after each pass and its comparison.
 function Sender.end_pass(_) end
 
-function Sender:close() self.filter:close() end
-
 return Sender

@@ -374,6 +374,4 @@ function Rows:truncate()
   self.session.progress.truncated = event.position
 end
 
-function Rows:close() self.writer:close() end
-
 return Rows

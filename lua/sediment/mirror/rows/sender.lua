@@ -58,6 +58,4 @@ function Sender:reconcile() return reconcile.run(self.session) end
 
 function Sender:end_pass() self.rows:report() end
 
-function Sender:close() self.rows:close() end
-
 return Sender

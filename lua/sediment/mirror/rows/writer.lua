@@ -21,8 +21,7 @@ local LAYOUT_HEADER = "sediment.columns"
 ---@field session sediment.mirror.session
 ---@field count integer of the target's partitions
 ---@field pending table<string, sediment.mirror.version> what the chunk has
----@field tbl? sediment.table of a local target, once a row has been needed
----@field rows? table<string, sediment.mirror.version> the same for a cluster
+---@field rows? table<string, sediment.mirror.version> of a cluster, once a row has been needed
 ---@field recent? table<string, string> the position of each key that is dated `recent_ms` or later
 ---@field recent_ms number
 ---@field added integer keys since `recent` was loaded
@@ -97,9 +96,7 @@ end
 
 local function get_from_table(self, key)
   local target = self.session.target
-  self.tbl = self.tbl or must(target.store:table(target.name, { shared = true }))
-  must(self.tbl:update())
-  local record = self.tbl:record(key)
+  local record = target:table():record(key)
   if not record then return nil end
   local version, offset = { row = record.value }, record.offset
   for _, _, _, _, headers in target.log:records(record.partition, offset, offset + 1) do
@@ -167,11 +164,6 @@ function Writer:recent_position(key, ms)
     load_recent(self, ms - 2 * position.SLACK_MS)
   end
   return self.recent[key]
-end
-
-function Writer:close()
-  if self.tbl then self.tbl:close() end
-  self.tbl = nil
 end
 
 return Writer

@@ -3,15 +3,12 @@
 local errors = require "sediment.base.errors"
 local expired = require "sediment.metadata.expired"
 
-local must = errors.must
-
 local DOUBT = "tombstones that an earlier release has written and compacted may have been "
   .. "expiries, so they have not deleted other sources' values in topic '%s'"
 
 ---@class sediment.mirror.sharing.expiry_conflicts
 ---@field session sediment.mirror.session
 ---@field old_expiries sediment.mirror.sharing.old_expiries
----@field tbl? sediment.table of the target
 ---@field versions table<string, string> for the chunk: where the records are that it may delete
 local ExpiryConflicts = {}
 ExpiryConflicts.__index = ExpiryConflicts
@@ -29,8 +26,9 @@ local function version_of(record)
 end
 
 local function check_versions(self, tx)
+  local tbl = self.session.target.tbl
   for key, version in pairs(self.versions) do
-    if tx:get(self.tbl, key) and version_of(self.tbl:record(key)) ~= version then
+    if tx:get(tbl, key) and version_of(tbl:record(key)) ~= version then
       errors.fail("resync", "another source has written a key that was about to expire")
     end
   end
@@ -75,10 +73,9 @@ end
 -- Returns those that would end another source's value, by index.
 local function find_conflicts(self, expiries)
   local target, conflicts = self.session.target, {}
-  self.tbl = self.tbl or must(target.store:table(target.name, { shared = true }))
-  must(self.tbl:update())
+  local tbl = target:table()
   for i, record in pairs(expiries) do
-    local latest = self.tbl:record(record.key)
+    local latest = tbl:record(record.key)
     if would_end_foreign_value(target, record, latest) then
       conflicts[i] = record
     else
@@ -123,11 +120,6 @@ function ExpiryConflicts:select(p, records, skipped)
       is_written[key] = true
     end
   end
-end
-
-function ExpiryConflicts:close()
-  if self.tbl then self.tbl:close() end
-  self.tbl = nil
 end
 
 return ExpiryConflicts

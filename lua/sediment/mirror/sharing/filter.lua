@@ -76,6 +76,4 @@ function Filter:apply(p, records)
   if next(skipped) then records:remove(skipped) end
 end
 
-function Filter:close() self.expiry_conflicts:close() end
-
 return Filter

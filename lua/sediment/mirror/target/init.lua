@@ -31,6 +31,7 @@ local GROWN = "added partitions to the shared topic '%s', which had %d and now h
 ---@field opened_count integer of partitions, when the session began
 ---@field topics table<string, any> by name
 ---@field config table
+---@field tbl? sediment.table of a local topic, once it has been needed; the session closes it
 ---@field notify sediment.notify
 ---@field copied table<integer, number> where a copy of the source ends in each partition
 ---@field progress_topic sediment.mirror.target.progress_topic
@@ -234,6 +235,14 @@ function Target:commit(chunk, waits, skips_sync)
 end
 
 -- ---- reading ----
+
+--- Returns the shared table of a local target, up to date.
+---@return sediment.table
+function Target:table()
+  self.tbl = self.tbl or must(self.store:table(self.name, { shared = true }))
+  must(self.tbl:update())
+  return self.tbl --[[@as sediment.table]]
+end
 
 --- The same as `scan`, but with open and aborted transactions, and only until `f` returns true.
 --- A log that has lost a commit marker hides its later records until its producer commits again.
