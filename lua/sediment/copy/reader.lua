@@ -1,4 +1,5 @@
 -- Reads one partition of a source or a target (endpoint.lua) into record buffers.
+local check = require "sediment.base.check"
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
 local remote = require "sediment.local.remote"
@@ -97,6 +98,28 @@ function reader.filler(log, p, from, to)
     end
     return must(count, bytes, code), bytes
   end
+end
+
+--- Calls `f(offset, key, value, timestamp, headers)` for the committed records of a partition.
+--- Returns the offset that it has reached, which is before the end at an open transaction.
+---@param topic any
+---@param p integer
+---@param from integer
+---@param to? integer only on a cluster
+---@param f function
+---@return integer
+function reader.scan(topic, p, from, to, f)
+  local open = check.is_local(topic) and remote.reader or require("sediment.kafka.core").reader
+  local inner = must(open(topic, p, from, to))
+  local offset, key, value, timestamp, headers = inner:next()
+  while offset do
+    f(offset, key, value, timestamp, headers)
+    offset, key, value, timestamp, headers = inner:next()
+  end
+  local reached = inner:position()
+  inner:close()
+  if key then errors.fail(value, key) end -- Without an offset, they are a message and a code.
+  return reached
 end
 
 --- Gives a record buffer its codec, and returns the name. A local reader has noted that of the

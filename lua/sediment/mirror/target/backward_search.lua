@@ -1,6 +1,7 @@
 -- Finds the last value of a key in the progress topic, which all mirrors of a target write to. It
 -- reads backward from the end, and no part twice.
 local errors = require "sediment.base.errors"
+local reader = require "sediment.copy.reader"
 
 local must = errors.must
 
@@ -30,36 +31,16 @@ function BackwardSearch.new(topic, is_cluster, prefix, to)
   }, BackwardSearch)
 end
 
---- Calls `visit(key, value)` for the committed records of a cluster's topic. Returns the offset
---- that it has reached, which is before `to` at an open transaction.
----@param topic any
----@param from integer
----@param to integer
----@param visit fun(key: string?, value: string?)
----@return integer
-function BackwardSearch.scan_cluster(topic, from, to, visit)
-  local reader = must(require("sediment.kafka.core").reader(topic, 0, from, to))
-  local offset, key, value = reader:next()
-  while offset do
-    visit(key, value)
-    offset, key, value = reader:next()
-  end
-  local reached = reader:position()
-  reader:close()
-  if key then errors.fail(value, key) end -- Without an offset, they are a message and a code.
-  return reached
-end
-
 local function read_window(self, from)
   local found, prefix, to = {}, self.prefix, self.unread_end
-  local function visit(key, value)
+  local function visit(_, key, value)
     if key and key:sub(1, #prefix) == prefix then found[key] = value or false end
   end
   if not self.is_cluster then
-    for _, key, value in self.topic:records { partition = 0, from = from, to = to } do
-      visit(key, value)
+    for offset, key, value in self.topic:records { partition = 0, from = from, to = to } do
+      visit(offset, key, value)
     end
-  elseif BackwardSearch.scan_cluster(self.topic, from, to, visit) < to then
+  elseif reader.scan(self.topic, 0, from, to, visit) < to then
     errors.fail("busy", HIDDEN)
   end
   for key, value in pairs(found) do

@@ -5,7 +5,7 @@ local endpoint = require "sediment.copy.endpoint"
 local errors = require "sediment.base.errors"
 local optional_limits = require "sediment.topic.optional_limits"
 local record_size = require "sediment.topic.record_size"
-local remote = require "sediment.local.remote"
+local scan = require("sediment.copy.reader").scan
 local source_header = require "sediment.metadata.source_header"
 local tasks = require "sediment.scheduler.tasks"
 local transaction = require "sediment.transaction"
@@ -275,16 +275,7 @@ function Target:scan(p, f, pause, from)
   local to = self.log:latest(p)
   from = from or self.log:earliest(p)
   for _ = 1, SCAN_ATTEMPTS do
-    local open = self.is_cluster and kafka().reader or remote.reader
-    local reader = must(open(self.log.topic, p, from))
-    local offset, key, value, timestamp, headers = reader:next()
-    while offset do
-      f(offset, key, value, timestamp, headers)
-      offset, key, value, timestamp, headers = reader:next()
-    end
-    from = reader:position()
-    reader:close()
-    if key then errors.fail(value, key) end -- Without an offset, they are a message and a code.
+    from = scan(self.log.topic, p, from, nil, f)
     if from >= to then return end
     pause(SCAN_PAUSE_MS)
   end

@@ -7,6 +7,7 @@ local Chunk = require "sediment.mirror.target.chunk"
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
 local optional_limits = require "sediment.topic.optional_limits"
+local scan = require("sediment.copy.reader").scan
 
 local must = errors.must
 
@@ -106,15 +107,15 @@ end
 function ProgressTopic:check_owner(token, owned_until)
   local topic, is_taken = self.topic, false
   local from, to = math.max(owned_until + 1, must(topic:earliest(0))), must(topic:latest(0))
-  local function visit(key, value)
+  local function visit(_, key, value)
     if key == self.target.key .. "/owner" and value ~= token then is_taken = true end
   end
   if from >= to then return to - 1 end
-  local stable = BackwardSearch.scan_cluster(topic, from, to, visit)
+  local stable = scan(topic, 0, from, to, visit)
   if is_taken then return nil end
   if stable < to then
     local hidden = { partition = 0, from = stable, to = to, isolation = "uncommitted" }
-    for _, key, value in topic:records(hidden) do visit(key, value) end
+    for offset, key, value in topic:records(hidden) do visit(offset, key, value) end
   end
   if is_taken then errors.fail("busy", UNDECIDED, self.target.name) end
   return stable - 1
