@@ -76,7 +76,7 @@ function Session.new(context)
   self.chunk, self.records, self.notices = Chunk.new(), core.buffer(), {}
   self.max_records, self.pause_ms = NO_LIMIT, 0
   self.source_check = SourceCheck.new(self)
-  self.target_check = TargetCheck.new(self.target, self.pace)
+  self.target_check = TargetCheck.new(self.target)
   self.sender = self.settings.changelog and RowSender.new(self) or RecordSender.new(self)
   self.moved_ms = core.wall_ms()
   self.refreshed_ms = core.monotonic_ms()

@@ -1,6 +1,5 @@
 -- Reads the progress of releases 0.3.0 and 0.4.0, and finds out what 0.3.0 did not save.
 local position = require "sediment.topic.position"
-local record_size = require "sediment.topic.record_size"
 
 local legacy = {}
 
@@ -57,13 +56,11 @@ end
 
 local function find_own_record(session, progress, p, since_ms)
   local target = session.target
-  target:scan_uncommitted(p, function(offset, key, value, _, headers)
-    session.pace(record_size(key, value, headers))
+  return target:scan_uncommitted(p, function(offset, key, value, _, headers)
     if not target:is_ours(headers) then return false end
     session.target_check:adopt_record(progress, p, offset, key, value)
     return true
   end, since_ms)
-  return progress.target_position ~= nil
 end
 
 --- Release 0.3.0 did not save where its records are in a cluster's shared topic, and an idle mirror

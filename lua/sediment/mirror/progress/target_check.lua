@@ -8,7 +8,6 @@
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
 local position = require "sediment.topic.position"
-local record_size = require "sediment.topic.record_size"
 local source_header = require "sediment.metadata.source_header"
 
 local must = errors.must
@@ -23,7 +22,6 @@ local FOREIGN = "another producer writes to topic '%s' of the target, which belo
 
 ---@class sediment.mirror.target_check
 ---@field target sediment.mirror.target
----@field pace fun(bytes: integer)
 ---@field ends table<integer, integer> by partition, an offset that the log has reached
 ---@field ends_ms number when a cluster was last asked for them
 ---@field own_ends table<integer, integer> where the mirror's records end, if it owns a local topic
@@ -43,12 +41,11 @@ local function digest_of(key, value)
 end
 
 ---@param target sediment.mirror.target
----@param pace fun(bytes: integer)
 ---@return sediment.mirror.target_check
-function TargetCheck.new(target, pace)
+function TargetCheck.new(target)
   local now = core.monotonic_ms()
   return setmetatable({
-    target = target, pace = pace, ends = {}, own_ends = {}, polls = 0, ends_ms = -math.huge,
+    target = target, ends = {}, own_ends = {}, polls = 0, ends_ms = -math.huge,
     position_due_ms = now + FIRST_CHECK_MS, id_ms = now,
   }, TargetCheck)
 end
@@ -252,20 +249,13 @@ local function search(self, p, from, to, digest)
   local target = self.target
   -- Another source's open transaction must not hide it.
   local range = { partition = p, from = from, to = to, isolation = "uncommitted" }
-  local next_record, _, _, reader = target.log.topic:records(range)
-  local found, has_uncommitted
-  for offset, key, value, _, headers in next_record do
-    self.pace(record_size(key, value, headers))
-    if target:is_ours(headers) and digest_of(key, value) == digest then
-      self.own_ends[p] = offset + 1
-      if is_committed(target, p, offset) then
-        found = offset
-        break
-      end
-      has_uncommitted = true
-    end
-  end
-  if reader then reader:close() end
+  local has_uncommitted
+  local found = target:find(range, function(offset, key, value, _, headers)
+    if not target:is_ours(headers) or digest_of(key, value) ~= digest then return false end
+    self.own_ends[p] = offset + 1
+    if is_committed(target, p, offset) then return true end
+    has_uncommitted = true
+  end)
   return found, has_uncommitted
 end
 
@@ -340,14 +330,12 @@ end
 --- Whether the target has a record of this source, even one that another mirror has forwarded.
 ---@return boolean
 function TargetCheck:has_own_record()
-  local target, is_found = self.target, false
+  local target = self.target
   for p = 0, target.log:count() - 1 do
-    target:scan_uncommitted(p, function(offset, key, value, _, headers)
-      self.pace(record_size(key, value, headers))
-      is_found = target:is_ours(headers, p, offset) or carries_id(headers, target.source_id)
-      return is_found
+    local found = target:scan_uncommitted(p, function(offset, _, _, _, headers)
+      return target:is_ours(headers, p, offset) or carries_id(headers, target.source_id)
     end)
-    if is_found then return true end
+    if found then return true end
   end
   return false
 end

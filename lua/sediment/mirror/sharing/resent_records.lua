@@ -2,7 +2,6 @@
 -- topic. It needs memory for the keys of one partition.
 local expired = require "sediment.metadata.expired"
 local origins = require "sediment.mirror.sharing.origins"
-local record_size = require "sediment.topic.record_size"
 
 local SKIPPED = "records are not sent again where the target has a later write of their key"
 local RESTORED = "old keys of which topic '%s' of the target has no trace were sent again; other "
@@ -36,7 +35,6 @@ local function read_target(self, p)
   -- A site is not the master of a topic that another site mirrors back to it.
   local is_mutual, has_other_writers = origins.is_mutual(session), false
   target:scan_uncommitted(p, function(offset, key, value, timestamp, headers)
-    session.pace(record_size(key, value, headers))
     if not key then return end
     local is_foreign = not target:is_ours(headers, p, offset)
     if is_foreign then has_other_writers = true end

@@ -36,6 +36,7 @@ local GROWN = "added partitions to the shared topic '%s', which had %d and now h
 ---@field copied table<integer, number> where a copy of the source ends in each partition
 ---@field progress_topic sediment.mirror.target.progress_topic
 ---@field warn fun(name: string, message: string?)
+---@field pace fun(bytes: integer)
 local Target = {}
 Target.__index = Target
 
@@ -101,6 +102,7 @@ function Target.open(store, source, settings, context)
     log = log, store = store, name = name, is_cluster = log.is_cluster, topics = { [name] = topic },
     source_id = settings.source_id, key = Target.key_of(name, settings.source_id), copied = {},
     topic_id = log:id(), opened_count = log:count(), notify = context.notify, warn = context.warn,
+    pace = context.pace,
   }, Target)
   self:read_config()
   if log.is_cluster then
@@ -116,9 +118,6 @@ function Target.open(store, source, settings, context)
   end
   return self
 end
-
----@return string
-function Target:transactional_id() return "sediment-mirror." .. self.key end
 
 function Target:read_config() self.config = must(self.log.topic:config()) end
 
@@ -227,7 +226,7 @@ function Target:commit(chunk, waits, skips_sync)
   if not self.is_cluster then
     return commit_locally(self, chunk, skips_sync, chunk.buffer:codec() ~= nil)
   end
-  local id = self:transactional_id()
+  local id = "sediment-mirror." .. self.key
   local written, message, code, is_unknown =
     kafka().transact_spans(self.store, id, chunk.buffer, chunk.spans, waits)
   if written then self.progress_topic:note_commit(written) end
@@ -244,11 +243,28 @@ function Target:table()
   return self.tbl --[[@as sediment.table]]
 end
 
+--- Returns the offset of the first record for which `f` returns true.
+---@param range table the options of topic:records
+---@param f function as for `scan`
+---@return integer?
+function Target:find(range, f)
+  local next_record, _, _, reader = self.log.topic:records(range)
+  local found
+  for offset, key, value, timestamp, headers in next_record do
+    self.pace(record_size(key, value, headers))
+    found = f(offset, key, value, timestamp, headers) and offset or nil
+    if found then break end
+  end
+  if reader then reader:close() end
+  return found
+end
+
 --- The same as `scan`, but with open and aborted transactions, and only until `f` returns true.
 --- A log that has lost a commit marker hides its later records until its producer commits again.
 ---@param p integer
 ---@param f function
 ---@param since_ms? number begins at the first record with at least this timestamp
+---@return integer?
 function Target:scan_uncommitted(p, f, since_ms)
   local range = { partition = p, isolation = self.is_cluster and "uncommitted" or nil }
   if since_ms then
@@ -258,11 +274,7 @@ function Target:scan_uncommitted(p, f, since_ms)
     range.from = must(topic:offset_for_time(math.max(since_ms, 0), p)) or stable
     if not range.from then return end
   end
-  local next_record, _, _, reader = self.log.topic:records(range)
-  for offset, key, value, timestamp, headers in next_record do
-    if f(offset, key, value, timestamp, headers) then break end
-  end
-  if reader then reader:close() end
+  return self:find(range, f)
 end
 
 --- Calls `f(offset, key, value, timestamp, headers)` for all that was committed to a partition.
