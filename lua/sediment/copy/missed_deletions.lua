@@ -5,6 +5,7 @@ local errors = require "sediment.base.errors"
 local expired = require "sediment.metadata.expired"
 local position = require "sediment.topic.position"
 local ranges = require "sediment.copy.compare.ranges"
+local retention = require("sediment.topic.shortened_retention").limit_of
 
 local missed_deletions = {}
 
@@ -24,11 +25,7 @@ end
 -- keep those.
 local function retention_horizon(source)
   if not source.topic then return -math.huge end
-  local config = errors.must(source.topic:config())
-  if config["retention.ms"] < 0 or not config["cleanup.policy"]:find "delete" then
-    return -math.huge
-  end
-  return os.time() * 1000 - config["retention.ms"]
+  return os.time() * 1000 - retention(errors.must(source.topic:config()), "retention.ms")
 end
 
 --- Returns the tombstones to append to the target, sorted by key.

@@ -8,7 +8,11 @@ local LIMITS = { "retention.ms", "retention.bytes" }
 local WARNING = "sediment: warning: topic '%s': store:topic has lowered %s, so records are deleted "
   .. "sooner. To retain them, change the config in the program"
 
-local function limit_of(config, name)
+--- The retention.ms or retention.bytes that is in effect, or math.huge.
+---@param config table
+---@param name string
+---@return number
+function shortened.limit_of(config, name)
   local is_limited = config["cleanup.policy"]:find "delete" and (config[name] or -1) >= 0
   return is_limited and config[name] or math.huge
 end
@@ -23,7 +27,7 @@ local function shown(limit) return limit == math.huge and "unlimited" or ("%.0f"
 function shortened.warning(topic, before, after)
   local changes = {}
   for _, name in ipairs(LIMITS) do
-    local old, new = limit_of(before, name), limit_of(after, name)
+    local old, new = shortened.limit_of(before, name), shortened.limit_of(after, name)
     if new < old then
       table.insert(changes, ("%s from %s to %s"):format(name, shown(old), shown(new)))
     end

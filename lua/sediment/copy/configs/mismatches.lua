@@ -1,5 +1,6 @@
 -- How a target's configs make it keep less than its source. Each function takes the configs of the
 -- source and of the target, and returns the text of a warning or nil.
+local retention = require("sediment.topic.shortened_retention").limit_of
 local units = require "sediment.admin.units"
 
 local mismatches = {}
@@ -7,11 +8,6 @@ local mismatches = {}
 local FOREVER, HOUR_MS = 2 ^ 62, 3600000
 
 local function has_policy(config, policy) return config["cleanup.policy"]:find(policy) ~= nil end
-
-local function retention(config, name)
-  if not has_policy(config, "delete") or config[name] < 0 then return math.huge end
-  return config[name]
-end
 
 local function limit_ms(config, name) return config[name] or FOREVER end
 
