@@ -64,16 +64,13 @@ end
 local Store = {
   close = pending.closing(core.life, close, core.timeout_ms, append_async.give_up),
   pending = of_store("pending", append_async.pending), deliver = of_store("deliver", append_async.deliver),
-  consumer = method("consumer", consumer.open), table = method("table", state_table.open),
-  kv = method("kv", function(store, name, options)
-    objects.store(store, "kv")
-    return kv.open(store, name, options)
-  end),
+  consumer = of_store("consumer", consumer.open), table = of_store("table", state_table.open),
+  kv = of_store("kv", function(store, name, options) return kv.open(store, name, options) end),
   transaction = transaction.method(begin),
 }
 for name, f in pairs { topic = topics.open, delete_topic = topics.delete, stats = topics.all_stats, groups = groups.names,
                        group = groups.describe, delete_group = groups.delete } do
-  Store[name] = method(name, timed(errors.returning(f)))
+  Store[name] = of_store(name, timed(errors.returning(f)))
 end
 
 local Topic = {

@@ -151,7 +151,6 @@ function Backend:close() return must(self.feed:close()) end
 
 --- store:consumer{...}
 local function open(store, options)
-  objects.store(store, "consumer")
   local given = consumer_options.take(options)
   if given.group and given.group:find("\0", 1, true) then
     check.refuse("consumer", 1, "group: a name without NUL expected; librdkafka would truncate it", 1)

@@ -2,14 +2,12 @@
 local core = require "sediment.kafka.core"
 local check = require "sediment.base.check"
 local errors = require "sediment.base.errors"
-local objects = require "sediment.kafka.objects"
 
 local fail, must = errors.fail, errors.must
 
 local groups = {}
 
 function groups.names(store)
-  objects.store(store, "groups")
   local list = must(core.groups(store))
   table.sort(list)
   return list
@@ -34,7 +32,6 @@ local function complete_from_listing(store, name, group)
 end
 
 function groups.describe(store, name)
-  objects.store(store, "group")
   check_name("group", name)
   if #name > NAME_MOST then return not_found(name) end
   local members, commits, dead, assigned = core.group(store, name)
@@ -53,7 +50,6 @@ function groups.describe(store, name)
 end
 
 function groups.delete(store, name)
-  objects.store(store, "delete_group")
   check_name("delete_group", name)
   if #name > NAME_MOST then return not_found(name) end
   return must(core.delete_group(store, name))

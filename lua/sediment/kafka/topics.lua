@@ -190,7 +190,6 @@ end
 
 --- store:topic(name [, config]); described in sediment/types.lua.
 function topics.open(store, name, config)
-  objects.store(store, "topic")
   objects.topic_name("topic", name)
   if config == nil then
     local topic, message, code = core.topic_of(store, name)
@@ -213,7 +212,6 @@ local delete_topic = core.store.delete_topic
 
 --- store:delete_topic(name [, options]); described in sediment/types.lua.
 function topics.delete(store, name, options)
-  objects.store(store, "delete_topic")
   objects.topic_name("delete_topic", name)
   must(check.relay_to(2, "delete_topic", pcall(delete_topic, store, name, options)))
   Feed.tell_deleted(store, name)
@@ -264,7 +262,6 @@ end
 
 --- store:stats()
 function topics.all_stats(store)
-  objects.store(store, "stats")
   local all = {}
   for _, name in ipairs(must(store:topics())) do
     all[name] = errors.unless("unknown_topic", function() return stats_of(must(core.topic_of(store, name))) end)

@@ -168,7 +168,6 @@ end
 
 --- store:table(topic_name [, options]); described in sediment/types.lua.
 local function open(store, name, options)
-  objects.store(store, "table")
   if type(name) ~= "string" then error("bad argument #1 to 'table' (name: string expected, got " .. type(name) .. ")", 2) end
   local taken = table_options.take(options, Scheduler.blocking)
   if taken.offline then objects.topic_name("table", name) end
