@@ -88,4 +88,13 @@ function connection.reachable(self, call, instead, ms)
   return opened and errand, message, code
 end
 
+--- A method that is f(errand, self, ...), or with connection.usable f(self, self, ...).
+function connection.after(prepare, name, f, instead)
+  return function(self, ...)
+    local errand, message, code = prepare(self, name, instead)
+    if not errand then return nil, message, code end
+    return f(errand, self, ...)
+  end
+end
+
 return connection

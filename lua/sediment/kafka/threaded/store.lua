@@ -18,17 +18,9 @@ local begin_transaction = require "sediment.kafka.threaded.transaction"
 local transaction = require "sediment.transaction"
 
 local Store = {}
+local after = connection.after
 
 local STOP_MS = 1000
-
--- A method that is f(errand, self, ...), or with connection.usable f(self, self, ...).
-local function after(prepare, name, f)
-  return function(self, ...)
-    local errand, message, code = prepare(self, name)
-    if not errand then return nil, message, code end
-    return f(errand, self, ...)
-  end
-end
 
 -- The method for a row of api/methods.lua that has none here: an agent calls the plain one.
 local function forward(row)

@@ -59,13 +59,7 @@ local function writer_of(self, call)
 end
 
 -- A method that is f(errand, self, ...).
-local function asking(name, f, instead)
-  return function(self, ...)
-    local errand, message, code = reachable(self, name, instead)
-    if not errand then return nil, message, code end
-    return f(errand, self, ...)
-  end
-end
+local function asking(name, f, instead) return connection.after(reachable, name, f, instead) end
 
 local function forward(name)
   return asking(name, function(errand, self, ...) return errand:ask("handle", self.name, self.partitioner, name, ...) end)
