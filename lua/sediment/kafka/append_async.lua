@@ -81,9 +81,8 @@ end
 --- The reports of a store.
 function async.reports(store)
   local life = core.life(store)
-  local reports = pending.reports_of(life)
-  if reports then return reports end
-  reports = pending.reports_of(life, store, pull, Scheduler.of(life))
+  if life.reports then return life.reports end
+  local reports = pending.new_reports(life, store, pull, Scheduler.of(life))
   sheets.prepare(reports)
   reports.list = new_list()
   return reports
@@ -119,7 +118,7 @@ local function append(topic, key, value, options, quiet)
   local unread
   unread, message, code = begin(reports, p, method, topic, key, value, options)
   -- `sediment run` would commit a record whose script ignores `busy`, so it waits for room instead.
-  if code == "busy" and pending.is_watching() and reports.open > 0 and reports:pull(ROOM_MS, true) then
+  if code == "busy" and pending.is_watched and reports.open > 0 and reports:pull(ROOM_MS, true) then
     return append(topic, key, value, options, quiet)
   end
   if code == "busy" then return nil, message, code end
@@ -160,12 +159,12 @@ end
 async.append_async = append_async
 
 function async.pending(store)
-  return pending.count(pending.reports_of(core.life(store)))
+  return pending.count(core.life(store).reports)
 end
 
 function async.deliver(store, timeout_ms)
   check.timeout("deliver", 1, timeout_ms, 3)
-  return pending.deliver(pending.reports_of(core.life(store)), timeout_ms)
+  return pending.deliver(core.life(store).reports, timeout_ms)
 end
 
 --- What is under way when the time of close is over will not be waited for.

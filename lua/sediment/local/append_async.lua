@@ -61,10 +61,9 @@ async.give_up = give_up
 --- The reports of a store, or of the one that a topic belongs to.
 function async.reports(object)
   local life = core.life(object)
-  local reports = pending.reports_of(life)
-  if reports then return reports end
+  if life.reports then return life.reports end
   local store = getmetatable(object).__name == "sediment.store" and object or core.store_of(object)
-  reports = pending.reports_of(life, store, pull, Scheduler.of(life))
+  local reports = pending.new_reports(life, store, pull, Scheduler.of(life))
   reports.flushes = { first = 1, last = 0 }
   return reports
 end
@@ -88,14 +87,14 @@ end
 --- store:pending
 function async.pending(store)
   check.store(store, "pending")
-  return pending.count(pending.reports_of(core.life(store)))
+  return pending.count(core.life(store).reports)
 end
 
 --- store:deliver
 function async.deliver(store, timeout_ms)
   check.store(store, "deliver")
   check.timeout("deliver", 1, timeout_ms, 2)
-  return pending.deliver(pending.reports_of(core.life(store)), timeout_ms)
+  return pending.deliver(core.life(store).reports, timeout_ms)
 end
 
 return async

@@ -28,7 +28,7 @@ local CONFIRM_ROUNDS = 1000               -- on_done may append again, but not w
 local watched
 
 pending.DUE_MAX = DUE_MAX
-pending.is_watched = false               -- pending.is_watching(), for hot paths
+pending.is_watched = false               -- whether pending.watch_all has been called
 
 -- ------------------------------------------------------------------------------------------------------------------------------- reports
 
@@ -37,9 +37,9 @@ Reports.__index = Reports
 
 -- A place holds the pending object that is not done, or, if it is free, the number of the next free one. Code of the program (the clock,
 -- a finalizer) may run in any call, and begin appends of its own: so a place is taken before an append begins.
-local function new_reports(store, pull, scheduler)
-  return setmetatable({
-    store = store, pull = pull, scheduler = scheduler, forks = core.forks(),
+function pending.new_reports(life, store, pull, scheduler)
+  life.reports = setmetatable({
+    life = life, store = store, pull = pull, scheduler = scheduler, forks = core.forks(),
     places = {}, free = 1,                -- the first free place
     open = 0,                             -- how many are not done
     fresh = 0,                            -- reports that no deliver has counted
@@ -50,17 +50,7 @@ local function new_reports(store, pull, scheduler)
     due = {}, first = 1, last = 0,        -- whose on_done is to be called: three fields each
     base = 0,                             -- how many were before the start of `due`, which keeps it an array
   }, Reports)
-end
-
---- The reports of a store; nil: it has begun nothing yet, and `pull` is not given.
-function pending.reports_of(life, store, pull, scheduler)
-  local reports = life.reports
-  if not reports and pull then
-    reports = new_reports(store, pull, scheduler)
-    reports.life = life
-    life.reports = reports
-  end
-  return reports
+  return life.reports
 end
 
 function Reports:is_here() return self.forks == core.forks() end
@@ -290,8 +280,6 @@ end
 
 --- Starts tracking the appends to all stores and clusters, for pending.confirm_all.
 function pending.watch_all() watched, pending.is_watched = watched or {}, true end
-
-function pending.is_watching() return watched ~= nil end
 
 -- Waits for the appends in flight, and fails if one has failed that neither on_done nor wait has reported.
 local function confirm(reports)
