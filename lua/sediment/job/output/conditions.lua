@@ -194,8 +194,9 @@ local function is_overwritten(read, key, records)
   return false
 end
 
-local function overwritten_key(tx, read, versions)
-  local tbl, keys = read.tbl, versions
+local function overwritten_key(tx, target, read)
+  local tbl, versions = read.tbl, target.versions
+  local keys = versions
   if read.live or not access.covers(tbl, "") then -- Otherwise all keys count alike.
     keys = {}
     for key in pairs(versions) do
@@ -209,10 +210,10 @@ local function overwritten_key(tx, read, versions)
   end
 end
 
-local function check_writes(tx, target)
-  for tbl, read in pairs(target.reads) do
-    if not tbl.closed then
-      fail_if_changed(CHANGED, overwritten_key(tx, read, target.versions), tbl)
+local function check_writes(outbox, text, find_key, context)
+  for _, target in pairs(outbox.targets) do
+    for tbl, read in pairs(next(target.versions) and target.reads or NONE) do
+      if not tbl.closed then fail_if_changed(text, find_key(context, target, read), tbl) end
     end
   end
 end
@@ -230,9 +231,7 @@ function conditions.verify(tx, outbox)
     end
   end
   if not outbox.is_local then return end
-  for _, target in pairs(outbox.targets) do
-    if next(target.versions) then check_writes(tx, target) end
-  end
+  check_writes(outbox, CHANGED, overwritten_key, tx)
 end
 
 -- ---- after the commit ----
@@ -273,19 +272,11 @@ local function surplus_key(outbox, target, read)
   end
 end
 
-local function check_committed_writes(outbox, target)
-  for tbl, read in pairs(target.reads) do
-    if not tbl.closed then fail_if_changed(OVERWRITTEN, surplus_key(outbox, target, read), tbl) end
-  end
-end
-
 --- A cluster has no conditional commit, so this raises `conflict` afterwards.
 ---@param outbox sediment.job.outbox committed, and not yet cleared
 function conditions.verify_committed(outbox)
   if outbox.is_local then return end
-  for _, target in pairs(outbox.targets) do
-    if next(target.versions) then check_committed_writes(outbox, target) end
-  end
+  check_writes(outbox, OVERWRITTEN, surplus_key, outbox)
 end
 
 return conditions
