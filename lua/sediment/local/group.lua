@@ -123,20 +123,20 @@ end
 -- A number that nobody has had, whatever has become of the file in between.
 local function fresh_number() return tonumber(core.random_id():sub(1, 12), 16) end
 
--- The division of all topics that a member wants; `count_of(topic)`: its partitions.
+-- The division of all topics that a member wants; `count_of(topic)`: its partitions. Also returns those counts.
 local function divide(members, before, count_of)
-  local after, wanted = {}, {}
+  local after, counts = {}, {}
   for _, m in ipairs(members) do
-    for _, topic in ipairs(m.topics) do wanted[topic] = true end
+    for _, topic in ipairs(m.topics) do counts[topic] = counts[topic] or count_of(topic) end
   end
-  for topic in pairs(wanted) do
+  for topic, count in pairs(counts) do
     local slots = {}
     for _, m in ipairs(members) do
       if check.contains(m.topics, topic) then slots[#slots + 1] = m.slot end
     end
-    after[topic] = group.assign(slots, count_of(topic), before[topic] or {}, fresh_number())
+    after[topic] = group.assign(slots, count, before[topic] or {}, fresh_number())
   end
-  return after
+  return after, counts
 end
 
 -- ----------------------------------------------------------------------------------------------------------------------------- members
@@ -166,7 +166,7 @@ end
 
 local function find(members, id)
   for i, m in ipairs(members) do
-    if m.id == id then return i, m end
+    if m.id == id then return i end
   end
 end
 
@@ -205,15 +205,7 @@ end
 local function write_if_changed(self, roster, text, members, topics)
   local changed = encode(self.name, members, topics)
   if changed ~= text then self.token = must(roster:write(changed)) end
-  self.members, self.all = members, topics
-end
-
-local function count_partitions(self, members)
-  local counts = {}
-  for _, m in ipairs(members) do
-    for _, topic in ipairs(m.topics) do counts[topic] = counts[topic] or self.count_of(topic) end
-  end
-  return counts
+  self.members = members
 end
 
 local function take_part(self, roster)
@@ -226,8 +218,7 @@ local function take_part(self, roster)
     join(self, roster, alive)
     self.hooks.joined(alive)
   end
-  local counts = count_partitions(self, alive)
-  local topics = divide(alive, before, function(topic) return counts[topic] end)
+  local topics, counts = divide(alive, before, self.count_of)
   write_if_changed(self, roster, text, alive, topics)
   self.counts, self.assignment = counts, own(self, topics)
   return true
