@@ -203,10 +203,20 @@ function Consumer:resume(topic, p)
   return backend:call("resume", 0, with_place, topic, p, backend.pause, false)
 end
 
+-- What is known of places, as { topic = { [partition] = ... } }.
+local function under(out, topic)
+  out[topic] = out[topic] or {}
+  return out[topic]
+end
+
 ---@param backend sediment.consumer.backend
 local function assignment(backend)
   backend:refresh()
-  return consumer_options.assignment(backend:assigned())
+  local out = {}
+  for _, place in ipairs(backend:assigned()) do
+    table.insert(under(out, place.topic), place.partition)
+  end
+  return out
 end
 
 function Consumer:assignment()
@@ -225,9 +235,12 @@ end
 ---@param backend sediment.consumer.backend
 local function lag(backend)
   backend:refresh()
-  return consumer_options.lag(backend:assigned(), function(place)
-    return partition_lag(backend, place)
-  end)
+  local out = { total = 0, topics = {} }
+  for _, place in ipairs(backend:assigned()) do
+    local n = partition_lag(backend, place)
+    under(out.topics, place.topic)[place.partition], out.total = n, out.total + n
+  end
+  return out
 end
 
 function Consumer:lag() return backend_of(self, "lag"):call("lag", 0, lag) end

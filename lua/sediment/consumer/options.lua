@@ -118,29 +118,6 @@ function consumer_options.places(what, most)
   return list_given(what, most)
 end
 
--- What is known of places, as { topic = { [partition] = ... } }.
-local function under(out, topic)
-  out[topic] = out[topic] or {}
-  return out[topic]
-end
-
---- The partitions of places, as consumer:assignment tells them.
-function consumer_options.assignment(places)
-  local out = {}
-  for _, place in ipairs(places) do table.insert(under(out, place.topic), place.partition) end
-  return out
-end
-
---- How far places are behind, as consumer:lag tells it; `lag_of` gives it of one.
-function consumer_options.lag(places, lag_of)
-  local lag = { total = 0, topics = {} }
-  for _, place in ipairs(places) do
-    local n = lag_of(place)
-    under(lag.topics, place.topic)[place.partition], lag.total = n, lag.total + n
-  end
-  return lag
-end
-
 -- -------------------------------------------------------------------------------------------------------------------------- iterating
 
 local RECORDS = { follow = "boolean", timeout_ms = "count", commit_every = "count", reuse = "boolean" }

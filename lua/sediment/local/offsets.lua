@@ -275,9 +275,6 @@ function offsets.has_permanent(topics)
   return false
 end
 
--- false: nothing was ever committed.
-local function current(self) return kept(self.store) end
-
 -- Iterates over the keys and values of one group, or of all.
 local function records_of(state, group)
   if not group then return state:pairs() end
@@ -286,7 +283,7 @@ end
 
 --- The commit of a partition, of the topic with that id, nil: none.
 function Commits:get(topic, p, topic_id)
-  local state = current(self)
+  local state = kept(self.store)
   if not state then return nil end
   local value = state:get(offsets.key(self.group, topic, p))
   local commit = value and offsets.decode_value(value)
@@ -304,7 +301,7 @@ end
 
 --- All of them: { topic = { [partition] = commit } }; empty when there is none.
 function Commits:all()
-  local state = current(self)
+  local state = kept(self.store)
   if not state then return {} end
   local topics = {}
   for key, value in records_of(state, self.group) do
@@ -383,7 +380,7 @@ end
 --- Takes back all commits, and the group's own record; or those of { topic = { [partition] = commit } }, if they have not changed since.
 function Commits:forget(given)
   if given and not next(given) then return true end
-  local state = current(self)
+  local state = kept(self.store)
   if not state then return true end
   local records = {}
   for key, value in records_of(state, self.group) do
@@ -400,7 +397,7 @@ end
 
 --- Notes that the group has no members, from `now` on, or that it has. Under the group's lock.
 function Commits:note_empty(is_empty, now)
-  local state = current(self)
+  local state = kept(self.store)
   if not state then return true end      -- without commits there is nothing that could expire
   local value = state:get(self.own)
   if is_empty and not value and not next(self:all()) then return true end
@@ -410,7 +407,7 @@ end
 
 --- Since when it has no members; nil: it has, or it is not known.
 function Commits:empty_since()
-  local state = current(self)
+  local state = kept(self.store)
   if not state then return nil end
   local value = state:get(self.own)
   return value and empty_since(value) or nil

@@ -53,7 +53,7 @@ local function has_position(log, at)
     local fingerprint = partitions.last_record(log, offset, at.offset)
     return fingerprint and fingerprint.digest
   end
-  return not partitions.is_other_log(position.check(at, log))
+  return not partitions.replaced(log, at)
 end
 
 -- The old mark is checked last, so that the new one is of the same topic.

@@ -182,13 +182,12 @@ local function why_replaced(input, at)
   return input.name .. " was truncated or recreated"
 end
 
---- Returns why a position belongs to another log, or nil if it is in this one.
----@param input sediment.job.partition
+--- Whether a position belongs to another log.
+---@param input sediment.job.log
 ---@param at sediment.position
----@return string?
+---@return boolean
 function partitions.replaced(input, at)
-  if not partitions.is_other_log(position.check(at, input)) then return nil end
-  return why_replaced(input, at)
+  return partitions.is_other_log(position.check(at, input))
 end
 
 --- Whether a log with another id has the last record that was read, as after a migration.

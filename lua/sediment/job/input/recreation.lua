@@ -55,7 +55,7 @@ local function is_recreated(topic)
   local at = { offset = fingerprint.offset + 1, fingerprints = { fingerprint } }
   local p = topic.checked.partition
   local log = errors.unless("unknown_partition", partitions.log_of, topic.handle, p)
-  return not log or partitions.is_other_log(position.check(at, log))
+  return not log or partitions.replaced(log, at)
 end
 
 --- Lets the next check cover the idle topics too.
