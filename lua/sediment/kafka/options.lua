@@ -27,7 +27,7 @@ end
 local function text_of(name, value)
   if type(value) == "string" then return value end
   if type(value) == "boolean" then return tostring(value) end
-  if type(value) == "number" and value % 1 == 0 and math.abs(value) <= 2 ^ 53 then return core.key(value) end
+  if check.whole(value) then return core.key(value) end
   if type(value) == "number" then return tostring(value) end
   check.refuse("open", 2, ("options '%s': string, number or boolean expected, got %s"):format(name, type(value)), UP + 1)
 end

@@ -136,9 +136,7 @@ function topics.alter(topic, config, names)
   local reset = configs.names("alter", names)
   if #reset > 0 then check_names(describe(topic), set, reset) end
   change(topic, set, reset, partitions)
-  for _, name in ipairs(reset) do
-    if name == "partitioner" then set.partitioner = "murmur2" end
-  end
+  if check.contains(reset, "partitioner") then set.partitioner = "murmur2" end
   if set.partitioner then set_partitioner(topic, set.partitioner) end
   return true, nil, nil
 end

@@ -13,9 +13,7 @@ local function chain(records, topic, options)
   if options.follow then
     check.refuse("records", 1, 'follow needs one partition; to follow all, use store:consumer', 0)
   end
-  local count, range = errors.must(topic:partitions()), {}
-  for name, value in pairs(options) do range[name] = value end
-  range.partition = 0
+  local count, range = errors.must(topic:partitions()), check.copy_with(options, "partition", 0)
   local read, state, _, reader = records(topic, range)
   local function iterate()
     while true do

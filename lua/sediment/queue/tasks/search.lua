@@ -1,6 +1,7 @@
 -- Finds the records that a selector matches: in the state, among the dead letters, and in the
 -- backlog. It keeps none of them. Each search ends when its `visit` returns true.
 local Reader = require "sediment.queue.state.reader"
+local check = require "sediment.base.check"
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
 local expired = require "sediment.metadata.expired"
@@ -50,10 +51,7 @@ end
 
 local function may_have(self, ...)
   local wanted = self.which.state
-  for _, name in ipairs { ... } do
-    if name == (wanted or name) then return true end
-  end
-  return false
+  return not wanted or check.contains({ ... }, wanted)
 end
 
 --- Whether the selector matches a record in that state, and the queue would not drop it.
