@@ -6,7 +6,6 @@
 -- These facts are in the commits rather than the job's record, because release 0.7.0 does not
 -- update them, and can commit without replacing the record.
 local core = require "sediment.core"
-local ends = require "sediment.job.input.ends"
 local errors = require "sediment.base.errors"
 local topic_marks = require "sediment.job.commit.topic_marks"
 
@@ -22,15 +21,9 @@ local function decode(text)
   return tonumber(length), key
 end
 
-local function length_of(topic)
-  local length = 0
-  for _, log_end in pairs(ends.of_topic(topic)) do length = length + log_end end
-  return length
-end
-
 -- The length is taken first, so that it cannot include a row that the count has missed.
 local function length_if_unused(tbl)
-  local length = not tbl.target.is_read and length_of(tbl.real.topic)
+  local length = not tbl.target.is_read and topic_marks.length_of(tbl.real.topic)
   return length and tbl.real:count() == 0 and length
 end
 
@@ -80,7 +73,7 @@ end
 
 local function is_untouched(store, name, length, mark)
   local topic = errors.unless("unknown_topic", store.topic, store, name)
-  if not topic or length_of(topic) ~= length then return false end
+  if not topic or topic_marks.length_of(topic) ~= length then return false end
   return select(2, topic_marks.update(topic, mark, function() return 0 end, true))
 end
 

@@ -36,14 +36,16 @@ local function last_record_before(log, to)
   end
 end
 
--- Returns the sum of the log ends, and the longest partition.
-local function length_of(log_ends)
-  local length, longest = 0, 0
+--- Returns the sum of the log ends, the longest partition, and the log ends.
+---@param topic sediment.topic
+---@return integer, integer, table<integer, integer>
+function topic_marks.length_of(topic)
+  local length, longest, log_ends = 0, 0, ends.of_topic(topic)
   for p = 0, #log_ends do
     length = length + log_ends[p]
     if log_ends[p] > log_ends[longest] then longest = p end
   end
-  return length, longest
+  return length, longest, log_ends
 end
 
 -- No other record came between the mark's record and its offset. In a refilled topic one may, even
@@ -58,8 +60,7 @@ end
 
 -- The old mark is checked last, so that the new one is of the same topic.
 local function measure(topic, id, old, added)
-  local log_ends = ends.of_topic(topic)
-  local length, longest = length_of(log_ends)
+  local length, longest, log_ends = topic_marks.length_of(topic)
   local log = partitions.log_of(topic, longest)
   local at = { offset = log_ends[longest], topic_id = id }
   at.fingerprints = { last_record_before(log, at.offset) }
