@@ -228,7 +228,7 @@ static int pin_entry(lua_State *L) {
 }
 
 /* map:is_unchanged(key, offsets by partition) -> whether the file shows that the key's last record,
-** and all from that offset on, have only repeated its value */
+** and up to 1,000 from that offset on, have only repeated its value */
 static int map_is_unchanged(lua_State *L) {
   size_t size;
   const char *key = luaL_checklstring(L, 2, &size);
@@ -244,7 +244,7 @@ static int map_is_unchanged(lua_State *L) {
     if (e.partition != last.partition || e.value_size != last.value_size) return 0;
     if (memcmp(e.value, last.value, (size_t)e.value_size) != 0) return 0;
   } while (e.offset >= lua_tointeger(L, -1) && --versions_left > 0);
-  lua_pushboolean(L, versions_left > 0);
+  lua_pushboolean(L, true);
   return 1;
 }
 

@@ -125,9 +125,7 @@ end
 ---@param key string
 function edits.note_change(view, key)
   local is_first_build = not (view.job.is_ready or view.job.is_edited or view.job.has_all_records)
-  if is_first_build or not view.has_unbuilt_reader then return end
-  view.memo:set(memo.CHANGED .. key, "")
-  scans.add(view, memo.CHANGED)
+  if view.has_unbuilt_reader and not is_first_build then scans.add_key(view, memo.CHANGED, key) end
 end
 
 return edits
