@@ -26,7 +26,7 @@ jobs.VIEW_METRICS = {
   { "job_complete", "gauge", "1 if the job has built all of its views.",
     function(status) return status.is_complete and 1 or 0 end },
   { "job_ready", "gauge", "1 if its views have been built once from loaded inputs.",
-    function(status) return status.is_ready and 1 or 0 end },
+    function(status) return status.ready and 1 or 0 end },
   { "job_consistent_since", "gauge", "The commit since which its views are snapshots, or 0.",
     function(status) return status.consistent or 0 end },
   { "job_failing_rows", "gauge", "Rows and groups that the views lack because they fail.",

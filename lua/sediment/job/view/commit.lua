@@ -138,7 +138,7 @@ function Job:describe(facts)
   facts.rejected, facts.live = self.failure ~= nil, self.is_building and self.has_all_records
   facts.pending, facts.consistent = scan and scan.since, self.consistent
   self.status = job_commit.status_of(facts, self.run.storage.serial, true)
-  self.is_ready, facts.ready = self.status.is_ready, self.status.is_ready
+  self.is_ready, facts.ready = self.status.ready, self.status.ready
   self.run.counts.failing_rows = failing
 end
 

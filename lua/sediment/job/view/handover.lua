@@ -29,7 +29,7 @@ function handover.request(script, options, host)
   while core.monotonic_ms() < until_ms and not host.should_stop() do
     local group = errors.unless("not_found", store.group, store, options.group)
     local status = group and job_commit.view_status(group.offsets)
-    if not (status and status.is_rejected) then return end
+    if not (status and status.rejected) then return end
     if status.code == script.plan.code and options.from ~= "earliest" then return end
     locks.request = locks.request or try_lock(options)
     locks.file = locks.file or errors.unless("busy", core.checkpoint_open, store, options.group)
