@@ -77,18 +77,25 @@ end
 --- A table of options, or {} for nil, whose names and types are in `known`; "count" is a whole number of 0 or more. For the method itself,
 --- or for what is so many functions below it.
 function check.options(method, number, given, known, below)
-  local up = 2 + (below or 0)
-  if given == nil then return {} end
-  if type(given) ~= "table" then check.refuse(method, number, "table of options expected, got " .. type(given), up) end
+  local problem = given ~= nil and check.options_problem(given, known)
+  if problem then check.refuse(method, number, problem, 2 + (below or 0)) end
+  return given or {}
+end
+
+---@param given any
+---@param known table<string, string|true> the type of each option, or true if it is checked later
+---@return string?
+function check.options_problem(given, known)
+  if type(given) ~= "table" then return "table of options expected, got " .. type(given) end
   for name, value in pairs(given) do
-    local is = known[name]
-    if not is then check.refuse(method, number, check.unknown_option(name, known), up) end
-    if is == "count" then
-      local fits = check.whole(value) and value >= 0
-      if not fits then check.refuse(method, number, name .. ": an integer of 0 or more expected, got " .. check.shown(value), up) end
-    elseif type(value) ~= is then check.refuse(method, number, name .. ": " .. is .. " expected, got " .. type(value), up) end
+    local kind = known[name]
+    if not kind then return check.unknown_option(name, known) end
+    if kind == "count" and not (check.whole(value) and value >= 0) then
+      return name .. ": an integer of 0 or more expected, got " .. check.shown(value)
+    elseif kind ~= "count" and kind ~= true and type(value) ~= kind then
+      return ("%s: %s expected, got %s"):format(name, kind, type(value))
+    end
   end
-  return given
 end
 
 --- A message that was raised, without the places in the library that it came through.

@@ -40,16 +40,8 @@ end
 ---@param options any
 ---@param known table<string, string|true> the type of each option, or true if it is checked later
 function usage.check_options(method, argument, options, known)
-  if type(options) ~= "table" then
-    usage.reject(method, argument, "table of options expected, got " .. type(options))
-  end
-  for name, value in pairs(options) do
-    local kind = known[name]
-    if not kind then usage.reject(method, argument, check.unknown_option(name, known)) end
-    if kind ~= true and type(value) ~= kind then
-      usage.reject(method, argument, ("%s: %s expected, got %s"):format(name, kind, type(value)))
-    end
-  end
+  local problem = check.options_problem(options, known)
+  if problem then usage.reject(method, argument, problem) end
 end
 
 return usage

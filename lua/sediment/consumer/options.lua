@@ -8,7 +8,7 @@ local consumer_options = {}
 
 local OPEN = {
   group = "string", topics = "table", auto_offset_reset = "string", isolation = "string",
-  on_corrupt = "any", key_format = "any", format = "any",
+  on_corrupt = true, key_format = true, format = true,
 }
 local RESETS = { earliest = true, latest = true, none = true }
 local ISOLATIONS = { committed = false, read_committed = false, uncommitted = true, read_uncommitted = true }
@@ -27,12 +27,8 @@ end
 
 --- The options, checked: topics, group, reset, uncommitted, on_corrupt (false: damage fails).
 function consumer_options.take(options)
-  if type(options) ~= "table" then check.refuse("consumer", 1, "table of options expected, got " .. type(options), 2) end
-  for name, value in pairs(options) do
-    local is = OPEN[name]
-    if not is then check.refuse("consumer", 1, check.unknown_option(name, OPEN), 2) end
-    if is ~= "any" and type(value) ~= is then check.refuse("consumer", 1, name .. ": " .. is .. " expected, got " .. type(value), 2) end
-  end
+  local problem = check.options_problem(options, OPEN)
+  if problem then check.refuse("consumer", 1, problem, 2) end
   local on_corrupt = options.on_corrupt or "fail"
   if options.group == "" then check.refuse("consumer", 1, "group: a name expected, got ''", 2) end
   if options.group and #options.group > 32767 then check.refuse("consumer", 1, "group: a name of at most 32767 bytes expected", 2) end

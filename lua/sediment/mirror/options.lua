@@ -68,14 +68,8 @@ function options.target_error(name)
 end
 
 local function check_types(given)
-  if type(given) ~= "table" then reject("table of options expected, got %s", type(given)) end
-  for name, value in pairs(given) do
-    local kind = KNOWN[name]
-    if not kind then reject("%s", check.unknown_option(name, KNOWN)) end
-    if kind ~= true and type(value) ~= kind then
-      reject("%s: %s expected, got %s", name, kind, type(value))
-    end
-  end
+  local problem = check.options_problem(given, KNOWN)
+  if problem then reject("%s", problem) end
   if not given.topic then reject "topic: string expected, got nil" end
 end
 

@@ -48,13 +48,10 @@ end
 
 local function check_fields(given)
   if type(given) ~= "table" then return "table expected, got " .. type(given) end
+  local problem = check.options_problem(given, KNOWN)
+  if problem then return problem end
   for name, value in pairs(given) do
-    local kind = KNOWN[name]
-    if not kind then return check.unknown_option(name, KNOWN) end
-    if type(value) ~= kind then
-      return ("%s: %s expected, got %s"):format(name, kind, type(value))
-    end
-    if kind == "string" and (#value > TEXT_MAX or value:find("\0", 1, true)) then
+    if type(value) == "string" and (#value > TEXT_MAX or value:find("\0", 1, true)) then
       return ("%s: at most %d bytes without NUL expected"):format(name, TEXT_MAX)
     end
   end
