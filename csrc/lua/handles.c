@@ -30,6 +30,12 @@ sdml_topic *sdml_topic_check(lua_State *L, int arg) {
   return sdml_topic_require_open(L, t ? t : luaL_checkudata(L, arg, SDML_TOPIC));
 }
 
+int sdml_log_check(lua_State *L, sdm_log **log) {
+  sdml_topic *t = sdml_topic_check(L, 1);
+  int64_t partition = sdml_int(L, 2, 2, "partition");
+  return sdm_topic_log(t->topic, (int32_t)partition, sdml_last_now(t->store), log);
+}
+
 void sdml_note_watched_write(sdml_store *s, const sdm_topic *topic) {
   const char *name = topic ? sdm_topic_name(topic) : "";
   bool is_internal = name[0] == '_' && name[1] == '_';

@@ -63,8 +63,7 @@ int sdml_push_log_stats(lua_State *L, sdm_log *log, int64_t now) {
     sdml_set_text(L, "retention_failed", sdm_code_name(s.retention_failed));
   }
   if (s.uncleanable < 0) sdml_set_text(L, "uncleanable", sdm_code_name(s.uncleanable));
-  lua_pushnumber(L, s.dirty_ratio);
-  lua_setfield(L, -2, "dirty_ratio");
+  sdml_set_number(L, "dirty_ratio", s.dirty_ratio);
   return rc == 1 ? sdml_add_remote_stats(L, &remote) : 0;
 }
 

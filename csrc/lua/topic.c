@@ -22,13 +22,7 @@ static int open_topic(lua_State *L, bool inherits) {
   int64_t now = sdml_now(L, 1, s);
   sdml_topic *t = sdml_new(L, sizeof *t, SDML_TOPIC, 1);
   t->store = s;
-  if (s->has_clock) {
-    sdml_getcompanion(L, 4);
-    sdml_getcompanion(L, 1);
-    lua_rawgeti(L, -1, SDML_CLOCK);
-    lua_rawseti(L, -3, SDML_CLOCK);
-    lua_settop(L, 4);
-  }
+  if (s->has_clock) sdml_copy_clock(L);
   sdm_settings config = { NULL, 0 };
   if (!lua_isnil(L, 3)) sdml_settings(L, 3, 3, "config", &config);
   if (s->closed) return sdml_use_after_close(L, "store");
@@ -211,8 +205,7 @@ static int topic_stats(lua_State *L) {
 
 static int topic_retain(lua_State *L) {
   lua_settop(L, 2);
-  sdml_topic *t = sdml_self(L, SDML_TOPIC);
-  sdml_topic_require_open(L, t);
+  sdml_topic *t = timeless_self(L);
   sdm_retain_report report;
   int64_t now = sdml_when(L, 2, t->store, NULL);
   sdm_losses lost = {0};
@@ -229,8 +222,7 @@ static int topic_retain(lua_State *L) {
 
 static int topic_compact(lua_State *L) {
   lua_settop(L, 2);
-  sdml_topic *t = sdml_self(L, SDML_TOPIC);
-  sdml_topic_require_open(L, t);
+  sdml_topic *t = timeless_self(L);
   bool force = false;
   sdm_compact_report report;
   int64_t now = sdml_when(L, 2, t->store, &force);
@@ -249,8 +241,7 @@ int sdml_push_compact_report(lua_State *L, const sdm_compact_report *report) {
   sdml_set_int(L, "keyless_dropped", report->keyless_dropped);
   sdml_set_int(L, "expired", report->expired);
   sdml_set_int(L, "corrupt", report->corrupt);
-  lua_pushnumber(L, report->seconds);
-  lua_setfield(L, -2, "seconds");
+  sdml_set_number(L, "seconds", report->seconds);
   return 1;
 }
 
@@ -413,11 +404,11 @@ int sdml_store_set_defaults(lua_State *L) {
 
 /* store:unset_defaults({names}) -> true */
 int sdml_store_unset_defaults(lua_State *L) {
-  size_t count, entries = 0;
+  size_t count;
   lua_settop(L, 2);
   sdml_self(L, SDML_STORE);
   if (!lua_istable(L, 2)) return sdml_refuse(L, 2, "names: array of config names expected, got %s", sdml_type(L, 2));
-  for (lua_pushnil(L); lua_next(L, 2); lua_pop(L, 1)) entries++;
+  size_t entries = sdml_count_fields(L, 2);
   const char **names = take_names(L, 2, &count);
   if (entries != count) return sdml_refuse(L, 2, "names: array of config names expected, such as { \"retention.ms\" }");
   int rc = sdm_store_unset_defaults(sdml_store_check(L, 1)->store, names, count);

@@ -226,7 +226,7 @@ static bool take_value(lua_State *L, int index, sdm_value *v) {
   }
 }
 
-static size_t count_fields(lua_State *L, int index) {
+size_t sdml_count_fields(lua_State *L, int index) {
   size_t n = 0;
   lua_pushnil(L);
   for (; lua_next(L, index); n++) lua_pop(L, 1);
@@ -236,7 +236,7 @@ static size_t count_fields(lua_State *L, int index) {
 /* Replaces a list of one or two policies on top of the stack by its text. Anything else is left to be rejected. */
 static void join_policies(lua_State *L) {
   int list = lua_gettop(L);
-  size_t count = count_fields(L, list);
+  size_t count = sdml_count_fields(L, list);
   if (count < 1 || count > 2) return;
   luaL_checkstack(L, 3, "cleanup.policy");
   lua_rawgeti(L, list, 1);
@@ -256,7 +256,7 @@ static bool is_list_item(const char *name, size_t size) {
 /* Replaces a list of groups on top of the stack by its text. */
 static void join_groups(lua_State *L, int arg, const char *what) {
   int list = lua_gettop(L);
-  size_t count = count_fields(L, list), size = 0;
+  size_t count = sdml_count_fields(L, list), size = 0;
   luaL_checkstack(L, 4, "retention.groups");
   lua_pushliteral(L, "");
   for (size_t i = 1; i <= count; i++) {
@@ -275,7 +275,7 @@ static void join_groups(lua_State *L, int arg, const char *what) {
 void sdml_settings(lua_State *L, int arg, int index, const char *what, sdm_settings *out) {
   if (!lua_istable(L, index)) sdml_refuse(L, arg, "%s: table expected, got %s", what, sdml_type(L, index));
   if (index < 0) index = lua_gettop(L) + index + 1;
-  size_t room = count_fields(L, index);
+  size_t room = sdml_count_fields(L, index);
   luaL_checkstack(L, (int)(room < 100000 ? 2 * room + 4 : 1000000), what);
   sdm_setting *items = lua_newuserdata(L, (room + 1) * sizeof *items);
   out->items = items;

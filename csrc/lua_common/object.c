@@ -17,6 +17,11 @@ void sdml_set_int(lua_State *L, const char *name, int64_t value) {
   lua_setfield(L, -2, name);
 }
 
+void sdml_set_number(lua_State *L, const char *name, double value) {
+  lua_pushnumber(L, value);
+  lua_setfield(L, -2, name);
+}
+
 void sdml_set_bool(lua_State *L, const char *name, bool value) {
   lua_pushboolean(L, value);
   lua_setfield(L, -2, name);
@@ -130,6 +135,15 @@ static void push_clock(lua_State *L, int index) {
   sdml_getcompanion(L, index);
   lua_rawgeti(L, -1, SDML_CLOCK);
   lua_remove(L, -2);
+}
+
+/* From the store, argument 1, to the topic on top. */
+void sdml_copy_clock(lua_State *L) {
+  sdml_getcompanion(L, -1);
+  sdml_getcompanion(L, 1);
+  lua_rawgeti(L, -1, SDML_CLOCK);
+  lua_rawseti(L, -3, SDML_CLOCK);
+  lua_pop(L, 2);
 }
 
 /* Takes what the clock returned off the stack; false, with the message in its place, when it is no time. */

@@ -102,6 +102,7 @@ int sdml_number_of_partition(lua_State *L, int arg, int index, int32_t *out);   
 typedef int sdml_take(lua_State *L, int arg, int which, void *into);
 int sdml_options(lua_State *L, int arg, const char *const *names, sdml_take *take, void *into);
 bool sdml_flag_option(lua_State *L, int arg, const char *name); /* the only option, a boolean */
+size_t sdml_count_fields(lua_State *L, int index);   /* `index` must be absolute */
 
 /* Settings of the table at `index`. Pushes what keeps them and their strings in memory: several values. */
 void sdml_settings(lua_State *L, int arg, int index, const char *what, sdm_settings *out);
@@ -120,9 +121,11 @@ int sdml_call_close(lua_State *L);                                         /* a 
 void *sdml_new(lua_State *L, size_t size, const char *class, int owner);   /* zeroed but for its class; its companion keeps `owner` (0: nothing) */
 int64_t sdml_now(lua_State *L, int index, sdml_store *s);                  /* the clock of the userdata at `index`, which belongs to s */
 bool sdml_try_now(lua_State *L, int index, sdml_store *s, int64_t *now);   /* false: *now is the last time, the clock's error is pushed */
+void sdml_copy_clock(lua_State *L);
 int64_t sdml_last_now(const sdml_store *s);                                /* without asking a clock that is the caller's function */
 int64_t sdml_when(lua_State *L, int arg, sdml_store *s, bool *force);      /* options {now=, force=}: now, else the clock of argument 1 */
 void sdml_set_int(lua_State *L, const char *name, int64_t value);          /* field of the table on top */
+void sdml_set_number(lua_State *L, const char *name, double value);
 void sdml_set_bool(lua_State *L, const char *name, bool value);
 void sdml_set_text(lua_State *L, const char *name, const char *text);
 int sdml_push_owner(lua_State *L, int index);                              /* what its companion keeps alive; returns 1 */

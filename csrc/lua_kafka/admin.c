@@ -7,10 +7,8 @@
 
 /* The strings are kept by the table: nothing may change it while the array is in use. */
 sdk_setting *sdkl_settings(lua_State *L, int index, size_t *count) {
-  size_t n = 0;
   luaL_checktype(L, index, LUA_TTABLE);
-  lua_pushnil(L);
-  for (; lua_next(L, index); n++) lua_pop(L, 1);
+  size_t n = sdml_count_fields(L, index);
   sdk_setting *list = lua_newuserdata(L, (n + 1) * sizeof *list);
   lua_pushnil(L);
   for (*count = 0; *count < n && lua_next(L, index); (*count)++) {

@@ -168,8 +168,7 @@ static void finish(agent *a, job *j, bool raised) {
 
 static void set_package(lua_State *L, const char *name, const char *value) {
   lua_getglobal(L, "package");
-  lua_pushstring(L, value);
-  lua_setfield(L, -2, name);
+  sdml_set_text(L, name, value);
   lua_pop(L, 1);
 }
 

@@ -107,7 +107,6 @@ int luaopen_sediment_kafka_core(lua_State *L) {
   lua_pop(L, 6);
   add_functions(L);
   sdkl_open_sheet(L);
-  lua_pushliteral(L, SDM_VERSION);
-  lua_setfield(L, -2, "_VERSION");
+  sdml_set_text(L, "_VERSION", SDM_VERSION);
   return 1;
 }

@@ -23,15 +23,6 @@ static int try_count(sdkl_store *s, void *of, int timeout_ms) {
   return c->missing && c->fresh ? SDM_TIMEOUT : c->missing && c->quick ? 0 : rc;
 }
 
-/* From the store, argument 1, to the topic on top. */
-static void copy_clock(lua_State *L) {
-  sdml_getcompanion(L, -1);
-  sdml_getcompanion(L, 1);
-  lua_rawgeti(L, -1, SDML_CLOCK);
-  lua_rawseti(L, -3, SDML_CLOCK);
-  lua_pop(L, 2);
-}
-
 /* core.topic_of(store, name [, "fresh", "quick" or "known"]) -> topic | nil, message, code. Known: it is not looked for. */
 int sdkl_topic_open(lua_State *L) {
   sdkl_store *s = sdkl_store_check(L, 1);
@@ -46,7 +37,7 @@ int sdkl_topic_open(lua_State *L) {
   if (rc < 0) return sdml_fail(L, rc);
   sdkl_topic *t = sdml_new(L, sizeof *t, SDKL_TOPIC, 1);
   t->store = s;
-  if (s->plain.has_clock) copy_clock(L);
+  if (s->plain.has_clock) sdml_copy_clock(L);
   t->name = sdm_strdup(name);
   if (!t->name) return sdml_fail(L, sdm_no_memory());
   sdkl_require_open(L, s);                /* behind what may have run a finalizer */

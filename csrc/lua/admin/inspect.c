@@ -17,11 +17,6 @@ static void set_time(lua_State *L, const char *name, int64_t ms) {
   lua_setfield(L, -2, name);
 }
 
-static void set_number(lua_State *L, const char *name, double value) {
-  lua_pushnumber(L, value);
-  lua_setfield(L, -2, name);
-}
-
 static void set_prediction(lua_State *L, const char *name, const sdm_prediction *p) {
   if (!p->rule) return;
   lua_createtable(L, 0, 3);
@@ -65,7 +60,7 @@ static void push_forecast(lua_State *L, const sdm_forecast *f) {
   set_time(L, "key_deleted_at", f->key_deleted_at);
   set_time(L, "roll_at", f->roll_at);
   set_time(L, "rewrite_at", f->rewrite_at);
-  set_number(L, "dirty_ratio", f->dirty_ratio);
+  sdml_set_number(L, "dirty_ratio", f->dirty_ratio);
   if (f->cleaner_failure.code) sdml_set_text(L, "cleaner_failure", f->cleaner_failure.message);
   if (f->retention_failure.code)
     sdml_set_text(L, "retention_failure", f->retention_failure.message);
@@ -136,16 +131,10 @@ static int is_retrying(lua_State *L) {
   return 1;
 }
 
-static int check_log(lua_State *L, sdm_log **log) {
-  int32_t partition = (int32_t)sdml_int(L, 2, 2, "partition");
-  sdml_topic *t = sdml_topic_check(L, 1);
-  return sdm_topic_log(t->topic, partition, sdml_last_now(t->store), log);
-}
-
 /* core.partition_status(topic, partition) -> its counters and last failures */
 static int partition_status(lua_State *L) {
   sdm_log *log;
-  int rc = check_log(L, &log);
+  int rc = sdml_log_check(L, &log);
   if (rc < 0) return sdml_fail(L, rc);
   sdm_log_status status = sdm_log_get_status(log);
   const sdm_log_counters *c = &status.counters;
@@ -160,10 +149,10 @@ static int partition_status(lua_State *L) {
   sdml_set_int(L, "cleaned_ms", status.cleaned_ms);
   sdml_set_int(L, "corrupt_batches", status.corrupt_batches);
   sdml_set_int(L, "keyless_dropped", status.keyless_dropped);
-  set_number(L, "flush_seconds", c->flush_seconds);
-  set_number(L, "last_clean_seconds", c->last_clean_seconds);
-  set_number(L, "longest_clean_seconds", c->longest_clean_seconds);
-  set_number(L, "dedupe_utilization", c->dedupe_utilization);
+  sdml_set_number(L, "flush_seconds", c->flush_seconds);
+  sdml_set_number(L, "last_clean_seconds", c->last_clean_seconds);
+  sdml_set_number(L, "longest_clean_seconds", c->longest_clean_seconds);
+  sdml_set_number(L, "dedupe_utilization", c->dedupe_utilization);
   if (status.uncleanable < 0) sdml_set_text(L, "uncleanable", sdm_code_name(status.uncleanable));
   if (status.retention_failed < 0)
     sdml_set_text(L, "retention_failed", sdm_code_name(status.retention_failed));
@@ -176,7 +165,7 @@ static int timestamp_at(lua_State *L) {
   sdm_log *log;
   sdm_reader *reader = NULL;
   sdm_record r = {.timestamp = SDM_NO_TIMESTAMP};
-  int rc = check_log(L, &log);
+  int rc = sdml_log_check(L, &log);
   /* Metrics must work while the remote tier is down. */
   if (rc == 0) rc = sdm_log_is_remote_at(log, offset, &r.timestamp);
   if (rc == 0) rc = sdm_reader_open(log, offset, SDM_TO_END, SDM_READ_UNCOMMITTED, &reader);
@@ -191,7 +180,7 @@ static int timestamp_at(lua_State *L) {
 static int evicted_size(lua_State *L) {
   sdm_log *log;
   int64_t size = 0;
-  int rc = check_log(L, &log);
+  int rc = sdml_log_check(L, &log);
   if (rc == 0) rc = sdm_log_evicted_size(log, &size);
   return sdml_done_with(L, rc, size);
 }
