@@ -136,9 +136,7 @@ static int partition_offset_for_time(lua_State *L) {
   int64_t ms = sdml_int(L, 2, 2, "time");
   int rc = take_number(L, 3);
   if (rc >= 0) rc = sdm_log_offset_for_time(p->log, ms, &offset);
-  if (rc != 0) return sdml_done_with(L, rc, offset);
-  lua_pushnil(L);
-  return 1;
+  return sdml_done_if_found(L, rc, offset);
 }
 
 /* wait(offset [, timeout_ms [, partition]]) */

@@ -53,12 +53,6 @@ static int roster_close(lua_State *L) {
   return 0;
 }
 
-static int answer(lua_State *L, int rc) {
-  if (rc < 0) return sdml_fail(L, rc);
-  lua_pushboolean(L, rc);
-  return 1;
-}
-
 static int push_token(lua_State *L, int rc, uint64_t token) {
   if (rc < 0) return sdml_fail(L, rc);
   lua_pushlstring(L, (const char *)&token, token ? sizeof token : 0);
@@ -105,12 +99,12 @@ static int slot_at(lua_State *L, int arg) {
 
 static int roster_claim(lua_State *L) {
   int slot = slot_at(L, 2);
-  return answer(L, sdm_roster_claim(open_self(L)->roster, slot));
+  return sdml_done_with_bool(L, sdm_roster_claim(open_self(L)->roster, slot));
 }
 
 static int roster_is_alive(lua_State *L) {
   int slot = slot_at(L, 2);
-  return answer(L, sdm_roster_is_alive(open_self(L)->roster, slot));
+  return sdml_done_with_bool(L, sdm_roster_is_alive(open_self(L)->roster, slot));
 }
 
 static int roster_release(lua_State *L) { return sdml_done(L, sdm_roster_release(open_self(L)->roster)); }

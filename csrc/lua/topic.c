@@ -103,9 +103,7 @@ static int topic_offset_for_time(lua_State *L) {
   sdm_log *log;
   int rc = log_to_read(L, 3, &log);
   if (rc >= 0) rc = sdm_log_find_time(log, ms, sdml_topic_check(L, 1)->store->read_flags, &offset);
-  if (rc != 0) return sdml_done_with(L, rc, offset);
-  lua_pushnil(L);
-  return 1;
+  return sdml_done_if_found(L, rc, offset);
 }
 
 /* wait(offset [, timeout_ms [, partition]]) */

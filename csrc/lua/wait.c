@@ -5,10 +5,7 @@
 int sdml_push_waited(lua_State *L, int rc, sdm_log *log) {
   int64_t end = -1;
   if (rc == 1) rc = sdm_log_latest(log, &end);
-  if (rc < 0) return sdml_fail(L, rc);
-  if (end >= 0) sdml_pushint(L, end);
-  else lua_pushnil(L);
-  return 1;
+  return sdml_done_if_found(L, rc < 0 ? rc : end >= 0, end);
 }
 
 /* ---- for any of several partitions ---- */
@@ -56,9 +53,7 @@ int sdml_wait_any(lua_State *L) {
     rc = gather(L, of, count);
     if (rc == 0) rc = sdm_logs_wait(of, (size_t)count, sdml_slice(until));
   } while (sdml_waits_on(L, rc, until));
-  if (rc < 0) return sdml_fail(L, rc);
-  lua_pushboolean(L, rc == 1);
-  return 1;
+  return sdml_done_with_bool(L, rc < 0 ? rc : rc == 1);
 }
 
 /* ---- for a flush ---- */
@@ -74,12 +69,9 @@ int sdml_flush_begin(lua_State *L) {
 
 /* core.flush_poll(topic, partition, ticket [, ms]) -> durable offset | nil while it is not done | nil, message, code. Waits so long at most */
 int sdml_flush_poll(lua_State *L) {
-  int64_t durable;
+  int64_t durable = 0;
   sdml_topic *t = sdml_topic_check(L, 1);
   int64_t partition = sdml_int(L, 2, 2, "partition"), ticket = sdml_int(L, 3, 3, "ticket"), ms = lua_isnoneornil(L, 4) ? 0 : sdml_int(L, 4, 4, "ms");
   int rc = sdm_topic_flush_wait(t->topic, (int32_t)partition, (uint64_t)ticket, ms, &durable);
-  if (rc < 0) return sdml_fail(L, rc);
-  if (rc == 1) sdml_pushint(L, durable);
-  else lua_pushnil(L);
-  return 1;
+  return sdml_done_if_found(L, rc, durable);
 }

@@ -70,6 +70,18 @@ int sdml_done_with(lua_State *L, int rc, int64_t n) {
   return 1;
 }
 
+int sdml_done_with_bool(lua_State *L, int rc) {
+  if (rc < 0) return sdml_fail(L, rc);
+  lua_pushboolean(L, rc);
+  return 1;
+}
+
+int sdml_done_if_found(lua_State *L, int rc, int64_t n) {
+  if (rc != 0) return sdml_done_with(L, rc, n);
+  lua_pushnil(L);
+  return 1;
+}
+
 /* Takes a message and a code's name, the upper one, for an error object. */
 static void make_error(lua_State *L) {
   lua_createtable(L, 0, 2);

@@ -66,6 +66,8 @@ static inline bool sdml_has_key(lua_State *L, int index) {
 int sdml_fail(lua_State *L, int code);    /* nil, message, code and any outcome of the last failure; raises misuse, use after close, lack of memory */
 int sdml_done(lua_State *L, int rc);      /* true, or as sdml_fail if rc is negative */
 int sdml_done_with(lua_State *L, int rc, int64_t n); /* the same with `n` instead of true */
+int sdml_done_with_bool(lua_State *L, int rc);             /* a failure, or whether rc > 0 */
+int sdml_done_if_found(lua_State *L, int rc, int64_t n);   /* a failure, nil if rc is 0, or n */
 int sdml_false(lua_State *L);
 int sdml_throw(lua_State *L, int code);   /* raises it as an error object; misuse and the like as sdml_fail does */
 void sdml_push_message(lua_State *L);     /* pushes sdm_errmsg(), and records a transient cause */

@@ -68,10 +68,7 @@ static int apply(lua_State *L, sdkl_store *s, sdkl_send *send, const change *x) 
   sdkl_request *r = sdkl_new_request(L);
   int rc = x->dry ? 0 : sdkl_writable(s);
   if (rc == 0) rc = sdkl_question(L, s, r, send, x);
-  if (rc < 0) return sdml_fail(L, rc);
-  sdkl_drop_request(r, 0);
-  lua_pushboolean(L, 1);
-  return 1;
+  return sdml_done(L, sdkl_drop_request(r, rc));
 }
 
 /* core.create_topic(store, name, partitions or -1, replication or -1, {config = text} [, dry]) -> true | nil, message, code */

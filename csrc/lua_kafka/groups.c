@@ -107,8 +107,5 @@ int sdkl_delete_group(lua_State *L) {
   int rc = sdkl_writable(s);
   if (rc == 0) rc = sdkl_question(L, s, r, delete_group, group);
   if (rc == SDM_NOT_FOUND && r->is_repeated) rc = 0;
-  if (rc < 0) return sdml_fail(L, rc);
-  sdkl_drop_request(r, 0);
-  lua_pushboolean(L, 1);
-  return 1;
+  return sdml_done(L, sdkl_drop_request(r, rc));
 }

@@ -24,11 +24,7 @@ static int core_quiet(lua_State *L) {
 static int core_check_setting(lua_State *L) {
   sdk_rejection why;
   int rc = sdk_check_setting(luaL_checkstring(L, 1), luaL_checkstring(L, 2), &why);
-  if (rc != 0 && rc != SDM_MISUSE) return sdml_fail(L, rc);
-  if (rc == 0) {
-    lua_pushboolean(L, 1);
-    return 1;
-  }
+  if (rc != SDM_MISUSE) return sdml_done(L, rc);
   lua_pushnil(L);
   lua_pushstring(L, why.reason);
   lua_pushstring(L, why.kind);

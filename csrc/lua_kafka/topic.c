@@ -143,14 +143,11 @@ int sdkl_bounds(lua_State *L) {
 
 static int topic_offset_for_time(lua_State *L) {
   int32_t partition;
-  int64_t offset, ms = sdml_int(L, 2, 2, "time");
+  int64_t offset = 0, ms = sdml_int(L, 2, 2, "time");
   sdkl_topic *t = sdkl_topic_self(L);
   int rc = sdml_number_of_partition(L, 3, 3, &partition);
   if (rc == 0) rc = sdkl_try_time(L, t, partition, ms, sdkl_patience(t->store), &offset);
-  if (rc < 0) return sdml_fail(L, rc);
-  if (rc == 1) sdml_pushint(L, offset);
-  else lua_pushnil(L);
-  return 1;
+  return sdml_done_if_found(L, rc, offset);
 }
 
 /* All replicas in sync have what was acknowledged: there is nothing to flush. flush([partition]) -> log end offset */

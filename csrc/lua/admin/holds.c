@@ -56,10 +56,7 @@ static int unread_from(lua_State *L) {
   sdm_holds h = {0};
   int rc = peek(L, &h);
   if (rc != 0) return sdml_fail(L, rc);
-  if (h.unread_from == INT64_MAX) {
-    lua_pushboolean(L, false);
-    return 1;
-  }
+  if (h.unread_from == INT64_MAX) return sdml_false(L);
   sdml_pushint(L, h.unread_from);
   sdml_pushint(L, SDM_UNREAD_MS);
   return 2;

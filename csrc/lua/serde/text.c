@@ -208,8 +208,7 @@ static int json_minify(lua_State *L) {
   const char *text = luaL_checklstring(L, 1, &size);
   lua_settop(L, 1);
   if (!strpbrk(text, " \t\r\n")) return 1;
-  char small[SMALL], *out = room_for(L, small, size);
-  lua_pushlstring(L, out, (size_t)(sdm_json_minify(out, text, text + size) - out));
+  push_minified(L, text, text + size);
   return 1;
 }
 

@@ -33,9 +33,7 @@ static int check_in_place(lua_State *L) {
 static int config_version(lua_State *L) {
   sdm_topic *topic = sdml_topic_check(L, 1)->topic;
   int rc = sdm_topic_check(topic);
-  if (rc < 0) return sdml_fail(L, rc);
-  sdml_pushint(L, topic->generation % ((uint64_t)1 << 52));
-  return 1;
+  return sdml_done_with(L, rc, (int64_t)(topic->generation % ((uint64_t)1 << 52)));
 }
 
 void sdml_open_freshness(lua_State *L) {

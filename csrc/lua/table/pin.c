@@ -145,8 +145,7 @@ static int pin_partition(lua_State *L) {
 
 static void push_bytes(lua_State *L, pin *p, const uint8_t *bytes, int32_t size) {
   p->is_pushing = true;
-  if (size >= 0) lua_pushlstring(L, (const char *)bytes, (size_t)size);
-  if (size < 0) lua_pushnil(L);
+  sdml_push_bytes(L, bytes, size);
   p->is_pushing = false;
 }
 

@@ -105,9 +105,8 @@ static int bounds_sum(lua_State *L) {
     sum +=
         (uint64_t)b.log_start_offset + (uint64_t)b.log_end_offset + (uint64_t)(b.purge_floor + 1);
   }
-  if (rc < 0) return sdml_fail(L, rc);
-  sdml_pushint(L, sum % ((uint64_t)1 << 52)); /* It stays exact on LuaJIT. */
-  return 1;
+  return sdml_done_with(L, rc,
+                        (int64_t)(sum % ((uint64_t)1 << 52))); /* It stays exact on LuaJIT. */
 }
 
 /* core.sweep(store) -> true | nil, message, code. Appends the tombstones of all expired keys. */

@@ -28,9 +28,7 @@ static int task_poll(lua_State *L) {
   const handle *h = sdml_self(L, TASK);
   int rc = h->task ? sdm_task_poll(h->task) : 1;
   if (rc == SDM_NO_MEMORY) rc = SDM_IO; /* Raising it would fail every later poll of the task. */
-  if (rc < 0) return sdml_fail(L, rc);
-  lua_pushboolean(L, rc);
-  return 1;
+  return sdml_done_with_bool(L, rc);
 }
 
 static int task_close(lua_State *L) {
