@@ -105,7 +105,7 @@ static int remove_emptied(sdm_store *s, const char *dir) {
 }
 
 /* The mark goes last: a folder without it is not looked at again, as one that has something in it that stays. That is told once. */
-int sdm_folder_remove(sdm_store *s, const char *dir, const char *mark) {
+int sdm_folder_remove(sdm_store *s, const char *dir) {
   sdm_names names = {0};
   sdm_fs *fs = s->env.fs;
   int rc = fs->list(fs, dir, &names);
@@ -116,7 +116,7 @@ int sdm_folder_remove(sdm_store *s, const char *dir, const char *mark) {
   sdm_failure stays = {0};
   sdm_failure_note(&stays, rc);
   if (stays.code == 0) return remove_emptied(s, dir);
-  rc = fs->unlink(fs, mark);
+  rc = sdm_folder_unmark(s, dir);
   return rc < 0 ? rc : sdm_failure_tell(&stays);
 }
 
@@ -124,11 +124,9 @@ int sdm_folder_remove(sdm_store *s, const char *dir, const char *mark) {
 ** is none. */
 static int find_unlisted(sdm_store *s, const char *dir, bool clear) {
   sdm_file_info info;
-  char *mark = sdm_format("%s/%s", dir, SDM_DELETED_MARK);
-  int rc = mark ? s->env.fs->path_info(s->env.fs, mark, &info) : sdm_no_memory();
+  int rc = sdm_fs_info_in(s->env.fs, dir, SDM_DELETED_MARK, &info);
   if (rc == SDM_NOT_FOUND) rc = sdm_creation_intent_find(&s->env, dir);
-  if (rc == 0 && clear) rc = sdm_folder_remove(s, dir, mark);
-  sdm_free(mark);
+  if (rc == 0 && clear) rc = sdm_folder_remove(s, dir);
   return rc;
 }
 
@@ -384,7 +382,7 @@ static int remove_held(sdm_store *s, const char *dir, const char *mark) {
   if (rc < 0) return rc;
   if ((rc = s->env.fs->open(s->env.fs, mark, SDM_OPEN_WRITE, &f)) == 0) {
     rc = s->env.fs->lock(f, 0, SDM_LOCK_EXCLUSIVE, false);
-    if (rc == 0 && (rc = sdm_folder_remove(s, dir, mark)) == 0) rc = 1;
+    if (rc == 0 && (rc = sdm_folder_remove(s, dir)) == 0) rc = 1;
     s->env.fs->close(f);
   }
   sdm_store_topics_release(s);

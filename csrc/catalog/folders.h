@@ -14,6 +14,6 @@ int sdm_folder_write_metadata(sdm_store *s, const char *dir, const sdm_uuid *id)
 int sdm_folder_write_small_files(sdm_store *s, const char *dir, const char *sibling, const sdm_uuid *id); /* those that a broker's folder has; the metadata last */
 int sdm_folder_mark(sdm_store *s, const char *dir, int64_t now, int64_t delay_ms);                        /* it may go at now + delay_ms */
 int sdm_folder_unmark(sdm_store *s, const char *dir);
-int sdm_folder_remove(sdm_store *s, const char *dir, const char *mark);                                  /* with all files in it, the mark last */
+int sdm_folder_remove(sdm_store *s, const char *dir);                                                    /* with all files in it, the mark last */
 
 #endif

@@ -6,12 +6,6 @@
 #include "log/open/open.h"
 #include "os/mapping.h"
 
-static void remove_folder(sdm_store *s, const char *dir) {
-  char *mark = sdm_format("%s/%s", dir, SDM_DELETED_MARK);
-  if (mark) sdm_folder_remove(s, dir, mark);
-  sdm_free(mark);
-}
-
 /* The marker file is for earlier releases, which do not read the intent file. */
 static int make_one(sdm_store *s, const sdm_topic_entry *topic, int32_t partition, const char *sibling, const sdm_log_config *cfg, int64_t now, sdm_log **out) {
   sdm_failure why = {0};
@@ -22,7 +16,7 @@ static int make_one(sdm_store *s, const sdm_topic_entry *topic, int32_t partitio
   if (rc == 0) rc = sdm_folder_write_small_files(s, dir, sibling, &topic->id);
   if (rc == 0) rc = sdm_log_open(&s->env, topic->name, partition, cfg, now, out);
   sdm_failure_note(&why, rc);
-  if (rc < 0) remove_folder(s, dir);
+  if (rc < 0) sdm_folder_remove(s, dir);
   sdm_free(dir);
   return sdm_failure_tell(&why);
 }
@@ -61,7 +55,7 @@ void sdm_new_partitions_listed(sdm_store *s, const sdm_uuid *topic_id, sdm_new_p
 int sdm_new_partitions_undo(sdm_store *s, sdm_new_partitions *n, int rc) {
   sdm_failure why = {0};
   sdm_failure_note(&why, rc);
-  for (int32_t i = 0; i < n->count; i++) remove_folder(s, n->logs[i]->dir);
+  for (int32_t i = 0; i < n->count; i++) sdm_folder_remove(s, n->logs[i]->dir);
   for (int32_t i = 0; i < n->count; i++) sdm_log_unref(n->logs[i]);
   drop_leftovers(s);
   sdm_free(n->logs);

@@ -42,43 +42,35 @@ static int judge_growth(sdk_request *r) {
 
 int sdk_create_topic(sdk_client *c, const char *topic, int32_t partitions, int32_t replication, const sdk_setting *configs, size_t count, bool dry, sdk_request **out) {
   char text[TEXT];
-  sdk_request *r;
   rd_kafka_NewTopic_t *wanted = rd_kafka_NewTopic_new(topic, partitions, replication, text, sizeof text);
   if (!wanted) return sdm_fail(SDM_MISUSE, "create topic '%.250s': %s", topic, text);
   for (size_t i = 0; i < count; i++) rd_kafka_NewTopic_set_config(wanted, configs[i].name, configs[i].value);
-  int rc = sdk_request_new(c, RD_KAFKA_ADMIN_OP_CREATETOPICS, judge_creation, "create topic", topic, &r);
+  int rc = sdk_request_new(c, RD_KAFKA_ADMIN_OP_CREATETOPICS, judge_creation, "create topic", topic, out);
   if (rc == 0) {
-    only_check(r, dry);
-    rd_kafka_CreateTopics(c->asking, &wanted, 1, r->options, r->queue);
-    *out = r;
+    only_check(*out, dry);
+    rd_kafka_CreateTopics(c->asking, &wanted, 1, (*out)->options, (*out)->queue);
   }
   rd_kafka_NewTopic_destroy(wanted);
   return rc;
 }
 
 int sdk_delete_topic(sdk_client *c, const char *topic, sdk_request **out) {
-  sdk_request *r;
   sdk_new_topics_remove(c, topic);
   rd_kafka_DeleteTopic_t *unwanted = rd_kafka_DeleteTopic_new(topic);
-  int rc = sdk_request_new(c, RD_KAFKA_ADMIN_OP_DELETETOPICS, judge_deletion, "delete topic", topic, &r);
-  if (rc == 0) {
-    rd_kafka_DeleteTopics(c->asking, &unwanted, 1, r->options, r->queue);
-    *out = r;
-  }
+  int rc = sdk_request_new(c, RD_KAFKA_ADMIN_OP_DELETETOPICS, judge_deletion, "delete topic", topic, out);
+  if (rc == 0) rd_kafka_DeleteTopics(c->asking, &unwanted, 1, (*out)->options, (*out)->queue);
   rd_kafka_DeleteTopic_destroy(unwanted);
   return rc;
 }
 
 int sdk_grow_topic(sdk_client *c, const char *topic, int32_t partitions, bool dry, sdk_request **out) {
   char text[TEXT];
-  sdk_request *r;
   rd_kafka_NewPartitions_t *more = rd_kafka_NewPartitions_new(topic, (size_t)partitions, text, sizeof text);
   if (!more) return sdm_fail(SDM_MISUSE, "add partitions to topic '%.250s': %s", topic, text);
-  int rc = sdk_request_new(c, RD_KAFKA_ADMIN_OP_CREATEPARTITIONS, judge_growth, "add partitions to topic", topic, &r);
+  int rc = sdk_request_new(c, RD_KAFKA_ADMIN_OP_CREATEPARTITIONS, judge_growth, "add partitions to topic", topic, out);
   if (rc == 0) {
-    only_check(r, dry);
-    rd_kafka_CreatePartitions(c->asking, &more, 1, r->options, r->queue);
-    *out = r;
+    only_check(*out, dry);
+    rd_kafka_CreatePartitions(c->asking, &more, 1, (*out)->options, (*out)->queue);
   }
   rd_kafka_NewPartitions_destroy(more);
   return rc;
@@ -99,15 +91,11 @@ static int judge_records(sdk_request *r) {
 }
 
 int sdk_delete_records(sdk_client *c, const char *topic, int32_t partition, int64_t before, sdk_request **out) {
-  sdk_request *r;
   rd_kafka_topic_partition_list_t *list = rd_kafka_topic_partition_list_new(1);
   rd_kafka_topic_partition_list_add(list, topic, partition)->offset = before;
   rd_kafka_DeleteRecords_t *unwanted = rd_kafka_DeleteRecords_new(list);
-  int rc = sdk_request_new(c, RD_KAFKA_ADMIN_OP_DELETERECORDS, judge_records, "delete records of topic", topic, &r);
-  if (rc == 0) {
-    rd_kafka_DeleteRecords(c->asking, &unwanted, 1, r->options, r->queue);
-    *out = r;
-  }
+  int rc = sdk_request_new(c, RD_KAFKA_ADMIN_OP_DELETERECORDS, judge_records, "delete records of topic", topic, out);
+  if (rc == 0) rd_kafka_DeleteRecords(c->asking, &unwanted, 1, (*out)->options, (*out)->queue);
   rd_kafka_DeleteRecords_destroy(unwanted);
   rd_kafka_topic_partition_list_destroy(list);
   return rc;
@@ -138,13 +126,9 @@ static int judge_description(sdk_request *r) {
 }
 
 int sdk_describe_topic(sdk_client *c, const char *topic, sdk_request **out) {
-  sdk_request *r;
   rd_kafka_ConfigResource_t *of = rd_kafka_ConfigResource_new(RD_KAFKA_RESOURCE_TOPIC, topic);
-  int rc = sdk_request_new(c, RD_KAFKA_ADMIN_OP_DESCRIBECONFIGS, judge_description, "describe topic", topic, &r);
-  if (rc == 0) {
-    rd_kafka_DescribeConfigs(c->asking, &of, 1, r->options, r->queue);
-    *out = r;
-  }
+  int rc = sdk_request_new(c, RD_KAFKA_ADMIN_OP_DESCRIBECONFIGS, judge_description, "describe topic", topic, out);
+  if (rc == 0) rd_kafka_DescribeConfigs(c->asking, &of, 1, (*out)->options, (*out)->queue);
   rd_kafka_ConfigResource_destroy(of);
   return rc;
 }
@@ -175,14 +159,12 @@ static int judge_alteration(sdk_request *r) {
 }
 
 int sdk_set_configs(sdk_client *c, const char *topic, const sdk_setting *configs, size_t count, bool dry, sdk_request **out) {
-  sdk_request *r;
   rd_kafka_ConfigResource_t *of = rd_kafka_ConfigResource_new(RD_KAFKA_RESOURCE_TOPIC, topic);
   for (size_t i = 0; i < count; i++) rd_kafka_ConfigResource_set_config(of, configs[i].name, configs[i].value);
-  int rc = sdk_request_new(c, RD_KAFKA_ADMIN_OP_ALTERCONFIGS, judge_alteration, "configure topic", topic, &r);
+  int rc = sdk_request_new(c, RD_KAFKA_ADMIN_OP_ALTERCONFIGS, judge_alteration, "configure topic", topic, out);
   if (rc == 0) {
-    only_check(r, dry);
-    rd_kafka_AlterConfigs(c->asking, &of, 1, r->options, r->queue);
-    *out = r;
+    only_check(*out, dry);
+    rd_kafka_AlterConfigs(c->asking, &of, 1, (*out)->options, (*out)->queue);
   }
   rd_kafka_ConfigResource_destroy(of);
   return rc;

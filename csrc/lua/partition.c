@@ -103,15 +103,14 @@ static int partition_tostring(lua_State *L) {
 }
 
 /* A partition argument may say 0: the same script then runs over a topic and over a bare partition. */
-static int check_number(lua_State *L, int32_t n) {
-  (void)L;
+static int check_number(int32_t n) {
   return n == 0 ? 0 : sdm_fail(SDM_UNKNOWN_PARTITION, "there is no partition %d: a standalone partition directory is partition 0", (int)n);
 }
 
 static int take_number(lua_State *L, int index) {
   int32_t n;
   int rc = sdml_number_of_partition(L, index, index, &n);
-  return rc < 0 ? rc : check_number(L, n);
+  return rc < 0 ? rc : check_number(n);
 }
 
 static int partition_earliest(lua_State *L) {
@@ -162,7 +161,7 @@ static int partition_records(lua_State *L) {
   lua_settop(L, 2);
   self(L);
   int rc = sdml_range_take(L, 2, &range);
-  if (rc >= 0) rc = check_number(L, range.partition);
+  if (rc >= 0) rc = check_number(range.partition);
   if (rc < 0) return sdml_throw(L, rc);
   sdml_reader *r = sdml_new_reader(L, &range);
   sdml_partition *p = self(L);

@@ -199,9 +199,7 @@ static int append_batch(lua_State *L) {
   sdkl_check_age(L, t, oldest, now, true);
   sdml_pushint(L, done.first);
   sdml_pushint(L, done.last);
-  if (!sdml_wants_partition(L)) return 2;
-  sdml_pushint(L, done.partition);
-  return 3;
+  return 2;
 }
 
 void sdkl_push_append_batch(lua_State *L) { sdml_push_batch_function(L, append_batch, false); }

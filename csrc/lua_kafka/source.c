@@ -125,13 +125,11 @@ static int push_failure(lua_State *L, int rc, const sdk_record *r) {
   return pushed + 3;
 }
 
-static void set_field(lua_State *L, const char *name) { lua_setfield(L, -2, name); }
-
 static int push_table(lua_State *L, const sdk_record *r) {
   lua_createtable(L, 0, 7);
   push_partition(L, r);
   lua_setfield(L, -3, "partition");
-  set_field(L, "topic");
+  lua_setfield(L, -2, "topic");
   int table = lua_gettop(L);
   sdkl_push_record(L, r);
   lua_setfield(L, table, "headers");

@@ -15,8 +15,6 @@ typedef struct packed {
   int32_t partition, partitioner, key_size, value_size, headers_size, header_count;
 } packed;
 
-static size_t length(int32_t size) { return size > 0 ? (size_t)size : 0; }
-
 static size_t room_of(void *room, sdm_codec codec) {
   (void)codec;
   return *(size_t *)room;
@@ -47,7 +45,9 @@ int sdkl_pack_record(lua_State *L) {
   sdkl_topic *t = sdkl_topic_self(L);
   sdml_append_options o = {.partition = SDM_ANY_PARTITION, .size_limit = room_of, .target = &room};
   int rc = sdml_gather_one(L, &t->gathered, now, &r, &o);
-  size_t size = rc < 0 ? 0 : length(r.key_size) + length(r.value_size) + length(r.headers_size);
+  size_t size =
+      rc < 0 ? 0
+             : sdml_length(r.key_size) + sdml_length(r.value_size) + sdml_length(r.headers_size);
   if (rc == SDM_TOO_LARGE || size + FRAMING > room) return sdml_false(L);
   if (rc == 0) rc = sdk_check_timestamp(r.timestamp);
   if (rc == 0) rc = check_header_names(t, &r);
@@ -59,8 +59,8 @@ int sdkl_pack_record(lua_State *L) {
   held->memory = sdm_malloc(total);
   if (!held->memory) return sdml_fail(L, sdm_no_memory());
   char *to = put(put(held->memory, &head, sizeof head), t->name, name_size);
-  to = put(put(to, r.key, length(r.key_size)), r.value, length(r.value_size));
-  put(to, r.headers, length(r.headers_size));
+  to = put(put(to, r.key, sdml_length(r.key_size)), r.value, sdml_length(r.value_size));
+  put(to, r.headers, sdml_length(r.headers_size));
   sdml_gathered_trim(&t->gathered);
   lua_pushlstring(L, held->memory, total);
   sdml_drop(held);
@@ -85,13 +85,13 @@ static int record_at(void *context, size_t i, sdk_record *out) {
   const char *bytes = luaL_checkstring(L, -1), *topic = bytes + sizeof head;
   lua_pop(L, 1);
   memcpy(&head, bytes, sizeof head);
-  const char *key = topic + strlen(topic) + 1, *value = key + length(head.key_size);
+  const char *key = topic + strlen(topic) + 1, *value = key + sdml_length(head.key_size);
   sdm_record r = {.timestamp = head.timestamp,
                   .key = key,
                   .key_size = head.key_size,
                   .value = value,
                   .value_size = head.value_size,
-                  .headers = (const uint8_t *)value + length(head.value_size),
+                  .headers = (const uint8_t *)value + sdml_length(head.value_size),
                   .headers_size = head.headers_size,
                   .header_count = head.header_count};
   sdkl_topic handle = {.partitioner = (sdm_partitioner)head.partitioner};
@@ -151,7 +151,8 @@ static size_t awaited_bytes(const sdml_buffer *buffer) {
   size_t largest = 0;
   for (size_t i = 0; i < buffer->count; i++) {
     const sdml_buffered *r = &buffer->records[i];
-    size_t size = length(r->key_size) + length(r->value_size) + length(r->headers_size);
+    size_t size =
+        sdml_length(r->key_size) + sdml_length(r->value_size) + sdml_length(r->headers_size);
     if (size > largest) largest = size;
   }
   return largest;

@@ -44,15 +44,15 @@ int sdkl_try_for(lua_State *L, sdkl_store *s, sdkl_try *f, void *of) { return sd
 
 /* ---- requests ---- */
 
-static void end_request(sdkl_request *r) {
+int sdkl_drop_request(sdkl_request *r, int rc) {
   sdk_request *request = r->request;
   r->request = NULL;
   if (request && r->forks == sdm_fork_count()) sdk_request_free(request);
+  return rc;
 }
 
 static int request_gc(lua_State *L) {
-  end_request(sdml_self(L, SDKL_REQUEST));
-  return 0;
+  return sdkl_drop_request(sdml_self(L, SDKL_REQUEST), 0);
 }
 
 sdkl_request *sdkl_new_request(lua_State *L) {
@@ -99,11 +99,6 @@ int sdkl_question(lua_State *L, sdkl_store *s, sdkl_request *r, sdkl_send *send,
   if (rc == 0) rc = sdkl_try_for(L, s, try_request, &a);
   if (rc < 0 && r->request) rc = sdkl_drop_request(r, sdk_request_give_up(r->request));
   return rc == SDM_TIMEOUT && a.first.code ? sdm_failure_tell(&a.first) : rc;
-}
-
-int sdkl_drop_request(sdkl_request *r, int rc) {
-  end_request(r);
-  return rc;
 }
 
 void sdkl_open_request(lua_State *L) {

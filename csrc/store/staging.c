@@ -25,7 +25,7 @@ int sdm_staging_begin(sdm_store *s, const char *topic, int32_t partition, int64_
 int sdm_staging_end(sdm_store *s, sdm_staging *g, int rc) {
   sdm_failure why = {0};
   sdm_failure_note(&why, rc);
-  if (g->mark && !g->moved) sdm_folder_remove(s, g->dir, g->mark_path);
+  if (g->mark && !g->moved) sdm_folder_remove(s, g->dir);
   if (g->mark) s->env.fs->close(g->mark);
   sdm_free(g->dir);
   sdm_free(g->mark_path);

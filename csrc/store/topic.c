@@ -134,7 +134,7 @@ static int remove_partitions(sdm_store *s, const sdm_topic_entry *e, int64_t now
   sdm_failure first = {0};
   for (int32_t p = 0; p < e->partitions; p++) sdm_failure_note(&first, sdm_folder_delete(s, e->name, &e->id, p, now, delay_ms));
   if (first.code == 0) sdm_failure_note(&first, sdm_folders_forget_offsets(s, e->name, e->partitions));
-  if (first.code == 0) sdm_failure_note(&first, sdm_snapshots_remove(s, &e->id, true));
+  if (first.code == 0) sdm_failure_note(&first, sdm_snapshots_remove(s, &e->id));
   if (first.code == 0) sdm_failure_note(&first, s->env.fs->sync_dir(s->env.fs, s->env.root, NULL));
   return sdm_failure_tell(&first);
 }

@@ -53,12 +53,10 @@ static bool is_of(const sdm_store *s, const char *name, const void *id) {
   return memcmp(sdm_snapshot_topic_id(name), id, SDM_UUID_TEXT) == 0;
 }
 
-static bool is_snapshot_of(const sdm_store *s, const char *name, const void *id) { return is_of(s, name, id) && !strstr(name, SDM_TABLE_SUFFIX); }
-
-int sdm_snapshots_remove(sdm_store *s, const sdm_uuid *topic_id, bool shared_table_too) {
+int sdm_snapshots_remove(sdm_store *s, const sdm_uuid *topic_id) {
   char id[SDM_UUID_TEXT + 1];
   sdm_uuid_encode(topic_id, id);
-  return remove_all(s, shared_table_too ? is_of : is_snapshot_of, id);
+  return remove_all(s, is_of, id);
 }
 
 static bool is_left_over(const sdm_store *s, const char *name, const void *context) {
