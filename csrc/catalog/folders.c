@@ -233,20 +233,16 @@ static int make_folder(sdm_store *s, const char *dir, const char *topic, const s
 
 static int ensure(sdm_store *s, const char *topic, const sdm_uuid *id, int32_t partition) {
   sdm_fs *fs = s->env.fs;
-  char *dir = sdm_folder_path(s, topic, partition), *path = dir ? sdm_format("%s/%s", dir, SDM_METADATA_NAME) : NULL, *text = NULL;
-  size_t size;
-  int rc = path ? sdm_fs_read_all(fs, path, SDM_METADATA_MAX, &text, &size) : sdm_no_memory();
+  char *dir = sdm_folder_path(s, topic, partition);
+  int rc = dir ? sdm_folder_check_id(fs, dir, id) : sdm_no_memory();
   if (rc == 0) {
-    rc = check_id(path, text, size, id);
-    if (rc == 0 && s->env.writable) rc = sdm_folder_unmark(s, dir);
+    if (s->env.writable) rc = sdm_folder_unmark(s, dir);
   } else if (rc == SDM_NOT_FOUND && s->env.writable) {
     rc = make_folder(s, dir, topic, id, partition);
   } else if (rc == SDM_NOT_FOUND) {
     rc = sdm_folder_check_unused(fs, dir);
     if (rc == SDM_NOT_FOUND) rc = sdm_folder_check_id(fs, dir, id);
   }
-  sdm_free(text);
-  sdm_free(path);
   sdm_free(dir);
   return rc;
 }

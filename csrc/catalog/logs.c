@@ -137,6 +137,14 @@ int sdm_store_copy_topics(sdm_store *s, sdm_topic_entry **out, size_t *count) {
   return 0;
 }
 
+bool sdm_store_copy_topic(sdm_store *s, const char *name, sdm_topic_entry *out) {
+  sdm_mutex_lock(&s->lock);
+  const sdm_topic_entry *e = sdm_topics_find(&s->topics, name);
+  if (e) *out = *e;
+  sdm_mutex_unlock(&s->lock);
+  return e != NULL;
+}
+
 /* One that was deleted meanwhile has not failed. */
 static void try_to_open(sdm_store *s, const sdm_topic_entry *topic, int32_t partition, int64_t now, sdm_failure *first, int64_t *failed) {
   sdm_log *l;

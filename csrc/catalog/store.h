@@ -168,6 +168,7 @@ int sdm_folders_unlink(sdm_store *s, int64_t now, int64_t *count);              
 
 /* logs.c: the partitions that this process has open */
 int sdm_store_copy_topics(sdm_store *s, sdm_topic_entry **out, size_t *count);          /* as they are listed now; freed with sdm_free */
+bool sdm_store_copy_topic(sdm_store *s, const char *name, sdm_topic_entry *out);   /* false if it is not listed */
 int sdm_store_log(sdm_store *s, const sdm_topic_entry *topic, int32_t partition, int64_t now, sdm_log **out);   /* a reference */
 void sdm_store_add_logs(sdm_store *s, const sdm_uuid *topic_id, sdm_log **logs, size_t count);      /* takes the references; holding store->lock */
 int sdm_store_open_all(sdm_store *s, int64_t now, sdm_failure *first, int64_t *failed);       /* opens, and so recovers, every partition; NULLs: who asks

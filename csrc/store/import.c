@@ -26,17 +26,6 @@ typedef struct import {
   bool repartitions;                       /* the topic grows, and keys that it has placed may move */
 } import;
 
-static int find_entry(import *m, sdm_topic_entry *out, bool *found) {
-  int rc = sdm_store_refresh(m->store);
-  if (rc < 0) return rc;
-  sdm_mutex_lock(&m->store->lock);
-  const sdm_topic_entry *e = sdm_topics_find(&m->store->topics, m->topic);
-  *found = e != NULL;
-  if (e) *out = *e;
-  sdm_mutex_unlock(&m->store->lock);
-  return 0;
-}
-
 /* A partition that is listed is opened first: so its folder is there, put right, and its page tells whether it is empty. */
 static int check_empty(import *m, const sdm_topic_entry *e) {
   sdm_log *l;
@@ -63,8 +52,8 @@ static bool has_appended(import *m, const sdm_topic_entry *e) {
 
 static int look(import *m) {
   sdm_topic_entry e = {0};
-  bool found;
-  int rc = find_entry(m, &e, &found);
+  int rc = sdm_store_refresh(m->store);
+  bool found = rc == 0 && sdm_store_copy_topic(m->store, m->topic, &e);
   sdm_mutex_lock(&m->store->lock);
   if (rc == 0) rc = sdm_config_effective(&e.config, &m->store->defaults, &m->config);
   sdm_mutex_unlock(&m->store->lock);
@@ -149,9 +138,9 @@ static int look_and_commit(import *m) {
 static void tell(import *m) {
   sdm_topic_entry e;
   sdm_log *l;
-  bool found;
   int64_t unknown = -1, clean = m->adopted.clean_offset;
-  if ((clean < 0 && m->adopted.left_out == 0) || find_entry(m, &e, &found) < 0 || !found) return;
+  if ((clean < 0 && m->adopted.left_out == 0) || sdm_store_refresh(m->store) < 0) return;
+  if (!sdm_store_copy_topic(m->store, m->topic, &e)) return;
   if (m->partition >= e.partitions || sdm_store_log(m->store, &e, m->partition, m->now, &l) < 0) return;
   if (clean >= 0 && sdm_offsets_set(&m->store->env, SDM_CLEANER_CHECKPOINT, m->topic, m->partition, clean) == 0) {
     atomic_compare_exchange_strong(&l->control->clean_offset, &unknown, clean);

@@ -302,12 +302,8 @@ static int alter(sdm_topic *t, const sdm_settings *set, const char *const *reset
 
 static int find_entry(sdm_store *s, const char *name, sdm_topic_entry *out) {
   int rc = sdm_store_refresh(s);
-  if (rc < 0) return rc;
-  sdm_mutex_lock(&s->lock);
-  const sdm_topic_entry *e = sdm_topics_find(&s->topics, name);
-  if (e) *out = *e;
-  sdm_mutex_unlock(&s->lock);
-  return e ? 0 : sdm_fail(SDM_UNKNOWN_TOPIC, "there is no topic '%s'%s", name, sdm_remedy(SDM_REMEDY_NO_TOPIC));
+  if (rc < 0 || sdm_store_copy_topic(s, name, out)) return rc;
+  return sdm_fail(SDM_UNKNOWN_TOPIC, "there is no topic '%s'%s", name, sdm_remedy(SDM_REMEDY_NO_TOPIC));
 }
 
 /* A topic's partitions are opened with it: so what they hold is put right before the first record. */

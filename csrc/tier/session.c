@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "catalog/defaults.h"
 #include "log/reserve.h"
 
 #define CLAIM_ADVICE "if no other store uses the tier, run: sediment tier --claim"
@@ -18,9 +19,7 @@ int sdm_tier_session_begin(sdm_tier_session *t, sdm_store *s, bool wait, int64_t
   if (rc == 0) rc = sdm_store_refresh(s);
   if (rc == 0) rc = sdm_store_copy_topics(s, &t->topics, &t->topic_count);
   if (rc != 0) return rc;
-  sdm_mutex_lock(&s->lock);
-  t->defaults = s->topics.defaults;
-  sdm_mutex_unlock(&s->lock);
+  t->defaults = sdm_defaults_saved(s);
   return sdm_tier_record_read(fs, s->env.root, true, &t->record);
 }
 

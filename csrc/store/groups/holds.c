@@ -15,14 +15,6 @@
 
 /* ---- looking up ---- */
 
-static bool copy_entry(sdm_store *s, const char *name, sdm_topic_entry *out) {
-  sdm_mutex_lock(&s->lock);
-  const sdm_topic_entry *e = sdm_topics_find(&s->topics, name);
-  if (e) *out = *e;
-  sdm_mutex_unlock(&s->lock);
-  return e != NULL;
-}
-
 static void hold_everything(sdm_holds *h, const char *names) {
   *h = (sdm_holds){.from = *names ? 0 : INT64_MAX, .unread_from = INT64_MAX};
   snprintf(h->names, sizeof h->names, "%s", names);
@@ -172,13 +164,13 @@ static bool must_release(const lookup *q, int64_t unread_from) {
 /* If the topic is recreated meanwhile, the lookup is for the new one, but `l` rejects all work. */
 static int look_up(lookup *q, const char *names, sdm_holds *h) {
   int rc = sdm_store_refresh(q->store);
-  bool is_listed = copy_entry(q->store, q->log->topic, &q->topic);
+  bool is_listed = sdm_store_copy_topic(q->store, q->log->topic, &q->topic);
   hold_everything(h, names ? names : q->topic.config.retention_groups);
   q->awaits_readers = sdm_config_is_kv(&q->topic.config);
   bool has_groups = h->count > 0 || q->awaits_readers;
   if (rc < 0 || !is_listed) {
     h->from = 0;
-  } else if (has_groups && copy_entry(q->store, SDM_OFFSETS_TOPIC, &q->source)) {
+  } else if (has_groups && sdm_store_copy_topic(q->store, SDM_OFFSETS_TOPIC, &q->source)) {
     rc = read_commits(q, h);
   }
   if (rc < 0 && q->awaits_readers) h->unread_from = 0;

@@ -23,16 +23,12 @@ const char *sdm_snapshot_topic_id(const char *name) {
 
 bool sdm_snapshot_find_topic(sdm_store *s, const char *id_text, char *name) {
   sdm_uuid id;
-  bool found = false;
   if (sdm_uuid_decode(&id, id_text, SDM_UUID_TEXT) < 0) return false;
   sdm_mutex_lock(&s->lock);
-  for (size_t i = 0; !found && i < s->topics.count; i++) {
-    const sdm_topic_entry *e = s->topics.entries[i];
-    found = memcmp(&e->id, &id, sizeof id) == 0;
-    if (found) memcpy(name, e->name, sizeof e->name);
-  }
+  const sdm_topic_entry *e = sdm_topics_find_id(&s->topics, &id);
+  if (e) memcpy(name, e->name, sizeof e->name);
   sdm_mutex_unlock(&s->lock);
-  return found;
+  return e != NULL;
 }
 
 /* One that cannot go does not keep the others. */
