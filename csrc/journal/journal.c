@@ -96,18 +96,15 @@ int sdm_journal_open(sdm_store *s, bool is_first) {
 int sdm_journal_check_recovered(sdm_store *s) {
   uint8_t bytes[SDM_JOURNAL_HEADER], boot_id[SDM_BOOT_ID];
   sdm_journal_header header;
-  sdm_file *f;
   size_t got = 0;
   if (!s->topics.has_journal) return 0;
-  int rc = sdm_fs_open_in(s->env.fs, s->env.root, SDM_JOURNAL_NAME, SDM_OPEN_READ, &f);
+  int rc = sdm_fs_read_start(s->env.fs, s->env.root, SDM_JOURNAL_NAME, bytes, sizeof bytes, &got);
   if (rc < 0) return rc == SDM_NOT_FOUND ? 0 : rc;
-  rc = s->env.fs->read(f, bytes, sizeof bytes, 0, &got);
-  s->env.fs->close(f);
   memcpy(boot_id, s->env.boot_id, SDM_BOOT_ID);
   sdm_live_boot_id(s->env.fs, s->env.root, boot_id);
-  if (rc < 0 || (sdm_journal_header_decode(bytes, got, &header) &&
-                 memcmp(header.boot_id, boot_id, SDM_BOOT_ID) == 0)) {
-    return rc;
+  if (sdm_journal_header_decode(bytes, got, &header) &&
+      memcmp(header.boot_id, boot_id, SDM_BOOT_ID) == 0) {
+    return 0;
   }
   return sdm_fail(SDM_BUSY,
                   "%s has transactions to recover after a power failure; open it for writing "

@@ -111,10 +111,8 @@ int sdm_log_largest_timestamp(sdm_log *l, sdm_segment *s, int64_t *out) {
 int sdm_first_batch_timestamp(sdm_segment *s, int64_t limit, int64_t *out) {
   sdm_scanner scan = {0};
   sdm_batch b;
-  sdm_file *f;
-  int rc = sdm_segment_file(s, SDM_FILE_LOG, &f);
+  int rc = sdm_segment_scan_plain(s, &scan, 0, limit);
   if (rc < 0) return rc;
-  sdm_scanner_start(&scan, f, 0, limit);
   rc = sdm_scan_header(&scan, &b);
   *out = rc == 1 ? b.max_timestamp : -1;
   sdm_scanner_free(&scan);

@@ -82,6 +82,14 @@ int sdm_file_opened_size(sdm_fs *fs, sdm_file *f, int64_t *size) {
   return rc;
 }
 
+int sdm_file_has_name(sdm_file *f, const char *path) {
+  sdm_file_info own, named;
+  int rc = f->fs->info(f, &own);
+  if (rc == 0) rc = f->fs->path_info(f->fs, path, &named);
+  if (rc < 0) return rc == SDM_NOT_FOUND ? 0 : rc;
+  return own.inode == named.inode && own.device == named.device;
+}
+
 int sdm_fs_read_all(sdm_fs *fs, const char *path, size_t limit, char **bytes, size_t *size) {
   sdm_file *f;
   sdm_file_info info;

@@ -116,6 +116,7 @@ int sdm_fs_read_start(sdm_fs *fs, const char *dir, const char *name, void *bytes
 int sdm_fs_probe_lock_in(sdm_fs *fs, const char *dir, const char *name, int64_t byte);
 /* The size of a file that was just opened, without a system call if opening has found it. */
 int sdm_file_opened_size(sdm_fs *fs, sdm_file *f, int64_t *size);
+int sdm_file_has_name(sdm_file *f, const char *path);      /* 1 if `path` still leads to it, 0, or a failure */
 /* Returns the end of the hole at `position`, or `position` if there is none or it is unknown. */
 int64_t sdm_fs_skip_hole(sdm_file *f, int64_t position);
 int sdm_fs_read_all(sdm_fs *fs, const char *path, size_t limit, char **bytes, size_t *size);   /* NUL added; SDM_CORRUPT over limit */

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "segment/seek.h"
+#include "segment/segment_digest.h"
 
 int sdm_padding_drop(sdm_segment *s, int64_t position) {
   uint8_t found[SDM_BATCH_HEADER], zeros[SDM_BATCH_HEADER] = {0};
@@ -42,9 +43,7 @@ int sdm_padding_recover(sdm_segment *s, int64_t next_base) {
 int64_t sdm_padding_size(sdm_segment *s, int64_t position, int64_t written) {
   sdm_scanner scan = {0};
   sdm_batch b;
-  sdm_file *f;
-  if (written >= s->size || sdm_segment_file(s, SDM_FILE_LOG, &f) < 0) return 0;
-  sdm_scanner_start(&scan, f, position, s->size);
+  if (written >= s->size || sdm_segment_scan_plain(s, &scan, position, s->size) < 0) return 0;
   int64_t rest = sdm_scan_rest(&scan), end = position + rest;
   /* A batch usually ends in a zero of its own, and so may a partial write. */
   if (rest > 0 && sdm_scan_header(&scan, &b) == 1 && scan.position > end) end = scan.position;

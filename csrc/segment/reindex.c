@@ -34,15 +34,6 @@ static int scan(sdm_walk *w, sdm_index_builder *build, sdm_scan_result *r) {
   return rc;
 }
 
-static int store(sdm_segment *s, sdm_file_kind kind, const sdm_buf *b) {
-  sdm_file *f;
-  int rc = sdm_segment_path_open(s->fs, s->dir, s->base_offset, kind, "", SDM_OPEN_WRITE | SDM_OPEN_CREATE | SDM_OPEN_FRESH, &f);
-  if (rc < 0) return rc;
-  rc = s->fs->write(f, b->data, b->size, 0);
-  s->fs->close(f);
-  return rc;
-}
-
 static void report(const sdm_walk *w, const sdm_index_builder *build, sdm_scan_result *r) {
   r->position = w->position;
   r->next_offset = w->next_offset;
@@ -65,8 +56,8 @@ int sdm_reindex(sdm_segment *s, int64_t size, int64_t interval, unsigned flags, 
   if (flags & SDM_REINDEX_DIGEST) walk.scan.digest = NULL;
   if (rc == 0) rc = scan(&walk, &build, out);
   if (rc == 0 && (flags & SDM_REINDEX_FINAL)) rc = sdm_index_builder_finish(&build);
-  if (rc == 0) rc = store(s, SDM_FILE_INDEX, &build.index);
-  if (rc == 0) rc = store(s, SDM_FILE_TIMEINDEX, &build.timeindex);
+  if (rc == 0) rc = sdm_segment_path_write(s->fs, s->dir, s->base_offset, SDM_FILE_INDEX, "", &build.index);
+  if (rc == 0) rc = sdm_segment_path_write(s->fs, s->dir, s->base_offset, SDM_FILE_TIMEINDEX, "", &build.timeindex);
   report(&walk, &build, out);
   if (rc == 0 && (flags & SDM_REINDEX_DIGEST) && out->corrupt_batches == 0 && !out->doubtful) rc = sdm_segment_digest_write(s, &build.digest);
   sdm_walk_close(&walk);
@@ -94,11 +85,9 @@ static bool sound(sdm_segment *s, sdm_file_kind kind, int64_t entry, int64_t siz
 /* Empty indexes are sound by themselves; a closed log with timestamps, or with much behind its first batch, has entries, though. */
 static bool may_be_empty(sdm_segment *s, int64_t size, int64_t index_entries, int64_t time_entries) {
   sdm_scanner scan = {0};
-  sdm_file *f;
   sdm_batch b;
   if (size == 0 || (time_entries > 0 && (index_entries > 0 || size < SDM_SURELY_INDEXED))) return true;
-  if (sdm_segment_file(s, SDM_FILE_LOG, &f) < 0) return true;
-  sdm_scanner_start(&scan, f, 0, size);
+  if (sdm_segment_scan_plain(s, &scan, 0, size) < 0) return true;
   int rc = sdm_scan_header(&scan, &b);
   sdm_scanner_free(&scan);
   if (rc != 1) return true;

@@ -48,6 +48,17 @@ int sdm_segment_path_unlink(sdm_fs *fs, const char *dir, int64_t base_offset, sd
   return rc;
 }
 
+int sdm_segment_path_write(sdm_fs *fs, const char *dir, int64_t base_offset, sdm_file_kind kind,
+                           const char *suffix, const sdm_buf *bytes) {
+  sdm_file *f;
+  int flags = SDM_OPEN_WRITE | SDM_OPEN_CREATE | SDM_OPEN_FRESH;
+  int rc = sdm_segment_path_open(fs, dir, base_offset, kind, suffix, flags, &f);
+  if (rc < 0) return rc;
+  rc = fs->write(f, bytes->data, bytes->size, 0);
+  fs->close(f);
+  return rc;
+}
+
 int sdm_segment_name_decode(const char *name, int64_t *base_offset, sdm_file_kind *kind, const char **suffix) {
   uint64_t base = 0;
   for (int i = 0; i < 20; i++) {

@@ -55,6 +55,8 @@ int sdm_segment_path_info(sdm_fs *fs, const char *dir, int64_t base_offset, sdm_
                           const char *suffix, sdm_file_info *out);
 int sdm_segment_path_unlink(sdm_fs *fs, const char *dir, int64_t base_offset, sdm_file_kind kind,
                             const char *suffix);
+int sdm_segment_path_write(sdm_fs *fs, const char *dir, int64_t base_offset, sdm_file_kind kind,
+                           const char *suffix, const sdm_buf *bytes);   /* the whole file; no sync */
 
 /* Splits a file name: 0 and base offset, kind and suffix (pointing into the name); -1 when it is not a segment's file. Kafka's .snapshot is none. */
 int sdm_segment_name_decode(const char *name, int64_t *base_offset, sdm_file_kind *kind, const char **suffix);

@@ -94,13 +94,17 @@ static const sdm_digest *digest_of(sdm_segment *s) {
   return d;
 }
 
-int sdm_segment_scan(sdm_segment *s, sdm_scanner *scan, int64_t position, int64_t limit) {
+int sdm_segment_scan_plain(sdm_segment *s, sdm_scanner *scan, int64_t position, int64_t limit) {
   sdm_file *f;
   int rc = sdm_segment_file(s, SDM_FILE_LOG, &f);
-  if (rc < 0) return rc;
-  sdm_scanner_start(scan, f, position, limit);
-  scan->digest = digest_of(s);
-  return 0;
+  if (rc == 0) sdm_scanner_start(scan, f, position, limit);
+  return rc;
+}
+
+int sdm_segment_scan(sdm_segment *s, sdm_scanner *scan, int64_t position, int64_t limit) {
+  int rc = sdm_segment_scan_plain(s, scan, position, limit);
+  if (rc == 0) scan->digest = digest_of(s);
+  return rc;
 }
 
 int sdm_segment_sweep(sdm_segment *s, sdm_scanner *scan, int64_t limit) {
@@ -122,20 +126,11 @@ int sdm_segment_digest_drop(sdm_segment *s) {
   return rc;
 }
 
-static int store(sdm_segment *s, const sdm_buf *bytes, const char *suffix) {
-  sdm_file *f;
-  int rc = sdm_segment_path_open(s->fs, s->dir, s->base_offset, SDM_FILE_DIGEST, suffix, SDM_OPEN_WRITE | SDM_OPEN_CREATE | SDM_OPEN_FRESH, &f);
-  if (rc < 0) return rc;
-  rc = s->fs->write(f, bytes->data, bytes->size, 0);
-  s->fs->close(f);
-  return rc;
-}
-
 int sdm_segment_digest_write(sdm_segment *s, const sdm_digest_builder *x) {
   sdm_buf bytes = SDM_BUF_INIT;
   if (x->size == 0) return sdm_segment_digest_drop(s);
   int rc = sdm_digest_encode(x, s->inode, &bytes);
-  if (rc == 0) rc = store(s, &bytes, s->suffix);
+  if (rc == 0) rc = sdm_segment_path_write(s->fs, s->dir, s->base_offset, SDM_FILE_DIGEST, s->suffix, &bytes);
   sdm_buf_free(&bytes);
   if (rc == SDM_DISK_FULL) rc = sdm_segment_digest_drop(s);
   ask_again(s);
@@ -144,7 +139,7 @@ int sdm_segment_digest_write(sdm_segment *s, const sdm_digest_builder *x) {
 
 int sdm_segment_digest_install(sdm_segment *s, const sdm_buf *bytes) {
   char *from = sdm_segment_path(s->dir, s->base_offset, SDM_FILE_DIGEST, ".tmp"), *to = sdm_segment_path(s->dir, s->base_offset, SDM_FILE_DIGEST, "");
-  int rc = from && to ? store(s, bytes, ".tmp") : sdm_no_memory();
+  int rc = from && to ? sdm_segment_path_write(s->fs, s->dir, s->base_offset, SDM_FILE_DIGEST, ".tmp", bytes) : sdm_no_memory();
   if (rc == 0) rc = s->fs->rename(s->fs, from, to);
   if (rc < 0 && from) s->fs->unlink(s->fs, from);
   sdm_free(from);
@@ -155,12 +150,10 @@ int sdm_segment_digest_install(sdm_segment *s, const sdm_buf *bytes) {
 
 int sdm_segment_digest_build(sdm_segment *s, int64_t size, bool dense, sdm_digest_builder *x) {
   sdm_scanner scan = {0};
-  sdm_file *f;
   sdm_batch b;
   *x = (sdm_digest_builder){.next_offset = s->base_offset};
-  int rc = sdm_segment_file(s, SDM_FILE_LOG, &f);
+  int rc = sdm_segment_scan_plain(s, &scan, 0, size);
   if (rc < 0) return rc;
-  sdm_scanner_start(&scan, f, 0, size);
   sdm_scanner_spare_cache(&scan);
   while ((rc = sdm_scan_header(&scan, &b)) == 1 && sdm_segment_places(s, &b, x->next_offset, dense) && (rc = sdm_digest_add(x, &b, scan.position - b.size)) == 0) {}
   bool whole = rc == 0 && !scan.torn && x->size == size;

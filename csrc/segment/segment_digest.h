@@ -11,6 +11,7 @@
 
 /* Starts the scanner on the segment's .log, with its digest if it has one. */
 int sdm_segment_scan(sdm_segment *s, sdm_scanner *scan, int64_t position, int64_t limit);
+int sdm_segment_scan_plain(sdm_segment *s, sdm_scanner *scan, int64_t position, int64_t limit);   /* without it */
 
 /* The same from position 0, for maintenance: see sdm_scanner_spare_cache. */
 int sdm_segment_sweep(sdm_segment *s, sdm_scanner *scan, int64_t limit);

@@ -91,18 +91,9 @@ static int check(sdm_roster *r) {
 
 static int lock_byte(const sdm_roster *r, int64_t byte, sdm_lock_mode mode, bool wait) { return r->file->fs->lock(r->file, byte, mode, wait); }
 
-/* Whether the file is the one of its name still: 1, 0. */
-static int is_current(const sdm_roster *r) {
-  sdm_file_info mine, named;
-  int rc = r->file->fs->info(r->file, &mine);
-  if (rc == 0) rc = r->file->fs->path_info(r->file->fs, r->path, &named);
-  if (rc == SDM_NOT_FOUND) return 0;
-  return rc < 0 ? rc : mine.device == named.device && mine.inode == named.inode;
-}
-
 int sdm_roster_lock(sdm_roster *r) {
   int rc = check(r);
-  while (rc == 0 && (rc = lock_byte(r, LOCK_BYTE, SDM_LOCK_EXCLUSIVE, true)) == 0 && (rc = is_current(r)) == 0) {
+  while (rc == 0 && (rc = lock_byte(r, LOCK_BYTE, SDM_LOCK_EXCLUSIVE, true)) == 0 && (rc = sdm_file_has_name(r->file, r->path)) == 0) {
     let_go(r);
     rc = open_file(r);
   }

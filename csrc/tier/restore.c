@@ -178,8 +178,7 @@ static int check_same_owner(restore *r) {
 }
 
 static int write_store(restore *r) {
-  char *marker = sdm_format("%s/" UNFINISHED, r->root);
-  int rc = marker ? sdm_fs_replace(r->fs, r->root, UNFINISHED, "", 0) : sdm_no_memory();
+  int rc = sdm_fs_replace(r->fs, r->root, UNFINISHED, "", 0);
   for (size_t i = 0; rc == 0 && i < r->topics.count; i++)
     rc = restore_topic(r, r->topics.entries[i]);
   if (rc == 0) rc = check_same_owner(r);
@@ -189,8 +188,7 @@ static int write_store(restore *r) {
   sdm_buf_clear(&r->text);
   if (rc == 0)
     rc = write_text(r, r->root, SDM_TOPICS_NAME, sdm_topics_encode(&r->topics, &r->text));
-  if (rc == 0) rc = r->fs->unlink(r->fs, marker);
-  sdm_free(marker);
+  if (rc == 0) rc = sdm_fs_unlink_in(r->fs, r->root, UNFINISHED);
   return rc < 0 ? sdm_fail_within(rc, "%s is incomplete; remove it and try again: ", r->root) : 0;
 }
 

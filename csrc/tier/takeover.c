@@ -84,17 +84,15 @@ static int copy_object(inheritance *h, const char *name, sdm_object_sum expected
   sdm_env *env = &h->p->session->store->env;
   sdm_object_sum sum;
   sdm_file *f = NULL;
-  char *path = sdm_format("%s/" COPY_NAME, env->root);
-  if (!path) return sdm_no_memory();
-  int rc = env->fs->open(env->fs, path, SDM_OPEN_WRITE | SDM_OPEN_CREATE | SDM_OPEN_FRESH, &f);
+  int rc = sdm_fs_open_in(env->fs, env->root, COPY_NAME,
+                          SDM_OPEN_WRITE | SDM_OPEN_CREATE | SDM_OPEN_FRESH, &f);
   if (rc == 0) {
-    rc = env->fs->unlink(env->fs, path);
+    rc = env->fs->unlink(env->fs, f->path);
     if (rc == 0) rc = sdm_object_download(o, h->dir, name, f, &sum);
     if (rc == 0 && (sum.size != expected.size || sum.crc != expected.crc)) rc = SDM_NOT_FOUND;
     if (rc == 0) rc = sdm_object_upload(o, h->p->dir, name, f, &sum);
     env->fs->close(f);
   }
-  sdm_free(path);
   return rc;
 }
 

@@ -12,12 +12,11 @@ static bool has_marker(sdm_store *s) {
 static void set_marker(sdm_store *s, bool present) {
   sdm_fs *fs = s->env.fs;
   sdm_file *f = NULL;
-  char *path = sdm_format("%s/" MARKER, s->env.root);
-  if (path && !present) fs->unlink(fs, path);
-  if (path && present && fs->open(fs, path, SDM_OPEN_WRITE | SDM_OPEN_CREATE, &f) == 0) {
+  if (!present) sdm_fs_unlink_in(fs, s->env.root, MARKER);
+  if (present &&
+      sdm_fs_open_in(fs, s->env.root, MARKER, SDM_OPEN_WRITE | SDM_OPEN_CREATE, &f) == 0) {
     fs->close(f);
   }
-  sdm_free(path);
 }
 
 void sdm_tier_save_versioning(sdm_store *s) {

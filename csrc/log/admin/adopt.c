@@ -15,6 +15,7 @@
 #include "segment/copy.h"
 #include "segment/lost.h"
 #include "segment/scanner.h"
+#include "segment/segment_digest.h"
 
 /* ---- a look at the source ---- */
 
@@ -78,12 +79,10 @@ static int glance(sdm_adoption *a) {
 static int note_epochs(sdm_adoption *a, int64_t base, sdm_epochs *out) {
   sdm_scanner scan = {0};
   sdm_segment *s;
-  sdm_file *f;
   sdm_batch b;
   int rc = sdm_segment_open(a->fs, a->to, base, false, &s);
   if (rc < 0) return rc;
-  if ((rc = sdm_segment_file(s, SDM_FILE_LOG, &f)) == 0) {
-    sdm_scanner_start(&scan, f, 0, s->size);
+  if ((rc = sdm_segment_scan_plain(s, &scan, 0, s->size)) == 0) {
     while ((rc = sdm_scan_header(&scan, &b)) == 1 && (rc = sdm_epochs_add(out, b.leader_epoch, b.base_offset)) == 0) {}
   }
   sdm_scanner_free(&scan);

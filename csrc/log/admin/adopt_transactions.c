@@ -28,17 +28,13 @@ static bool complete(const char *bytes, size_t size, const sdm_txnindex_entry *w
   return true;
 }
 
-static int write_txnindex(sdm_adoption *a, const char *path, const sdm_txnindex_entry *entries, size_t count) {
-  sdm_file *f;
+static int write_txnindex(sdm_adoption *a, int64_t base, const sdm_txnindex_entry *entries, size_t count) {
   sdm_buf bytes = SDM_BUF_INIT;
   int rc = sdm_buf_reserve(&bytes, count * SDM_TXNINDEX_ENTRY);
   if (rc < 0) return rc;
   for (size_t i = 0; i < count; i++) sdm_txnindex_encode(bytes.data + i * SDM_TXNINDEX_ENTRY, &entries[i]);
-  rc = a->fs->open(a->fs, path, SDM_OPEN_WRITE | SDM_OPEN_CREATE | SDM_OPEN_FRESH, &f);
-  if (rc == 0) {
-    rc = a->fs->write(f, bytes.data, count * SDM_TXNINDEX_ENTRY, 0);
-    a->fs->close(f);
-  }
+  bytes.size = count * SDM_TXNINDEX_ENTRY;
+  rc = sdm_segment_path_write(a->fs, a->to, base, SDM_FILE_TXNINDEX, "", &bytes);
   sdm_buf_free(&bytes);
   return rc;
 }
@@ -51,7 +47,7 @@ static int check_txnindex(sdm_adoption *a, int64_t base, const sdm_txnindex_entr
   int rc = path ? sdm_fs_read_all(a->fs, path, LIMIT, &bytes, &size) : sdm_no_memory();
   bool missing = rc == SDM_NOT_FOUND;
   if (missing || rc == SDM_CORRUPT) rc = 0;
-  if (rc == 0 && !(bytes && complete(bytes, size, wanted, count)) && (count > 0 || !missing)) rc = write_txnindex(a, path, wanted, count);
+  if (rc == 0 && !(bytes && complete(bytes, size, wanted, count)) && (count > 0 || !missing)) rc = write_txnindex(a, base, wanted, count);
   sdm_free(bytes);
   sdm_free(path);
   return rc;

@@ -14,10 +14,8 @@ static int corrupt_at(const sdm_adoption *a, const sdm_segment *s, int64_t posit
 /* What stands behind the last valid batch. *left_out: bytes of it; -1: it is the padding of a preallocated file. */
 static int look_behind(sdm_segment *s, int64_t end, int64_t *left_out) {
   sdm_scanner scan = {0};
-  sdm_file *f;
-  int rc = sdm_segment_file(s, SDM_FILE_LOG, &f);
+  int rc = sdm_segment_scan_plain(s, &scan, end, s->size);
   if (rc < 0) return rc;
-  sdm_scanner_start(&scan, f, end, s->size);
   *left_out = sdm_scan_rest(&scan);
   if (*left_out < 0) rc = (int)*left_out;
   else if ((rc = sdm_scan_padding(&scan)) == 1) *left_out = -1;

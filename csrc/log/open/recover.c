@@ -367,10 +367,7 @@ static int start_empty(recovery *r, int64_t base) {
   r->count = 1;
   r->bases[0] = base;
   memset(&r->end, 0, sizeof r->end);
-  r->end.active_base = r->end.sealed_end = r->end.max_timestamp_offset = base;
-  r->end.created_ms = r->end.modified_ms = r->now;
-  r->end.jitter_ms = sdm_draw_jitter(r->cfg);
-  r->end.max_timestamp = r->end.first_timestamp = r->end.first_append_ms = r->end.indexed_timestamp = r->end.last_tombstone = -1;
+  sdm_end_begin_segment(&r->end, r->cfg, base, r->now);
   return 0;
 }
 

@@ -105,7 +105,7 @@ static int finish_active(sdm_log *l, sdm_end *e) {
   return 0;
 }
 
-static void begin_segment(sdm_end *next, const sdm_log_config *cfg, int64_t base, int64_t now) {
+void sdm_end_begin_segment(sdm_end *next, const sdm_log_config *cfg, int64_t base, int64_t now) {
   next->active_base = base;
   next->position = next->bytes_since_index = next->index_entries = next->timeindex_entries = next->records = 0;
   next->sealed_end = base;
@@ -128,7 +128,7 @@ static int renew_empty(sdm_log *l, const sdm_log_config *cfg, sdm_end *next, int
   int rc = sdm_segment_file(l->active, SDM_FILE_LOG, &f);
   if (rc == 0) rc = l->fs->set_modified(f, now);
   if (rc < 0) return rc;
-  begin_segment(next, cfg, next->active_base, now);
+  sdm_end_begin_segment(next, cfg, next->active_base, now);
   sdm_control_publish(l->control, next);
   return 0;
 }
@@ -175,7 +175,7 @@ int sdm_log_roll_locked(sdm_log *l, const sdm_log_config *cfg, int64_t base, int
     sdm_segment_unref(fresh);
     return take_back(l, base, rc);
   }
-  begin_segment(&next, cfg, base, now);
+  sdm_end_begin_segment(&next, cfg, base, now);
   sdm_control_publish(l->control, &next);
   if (atomic_load(&l->control->undigested) >= 0) sdm_log_defer(l);
   if (empty) raise_start(l, base);

@@ -33,6 +33,7 @@ sdm_codec sdm_log_codec_for(const sdm_log_config *cfg, sdm_codec asked);
 int sdm_log_level_for(const sdm_log_config *cfg, sdm_codec codec);
 
 int64_t sdm_draw_jitter(const sdm_log_config *cfg); /* roll.c: once for a segment */
+void sdm_end_begin_segment(sdm_end *next, const sdm_log_config *cfg, int64_t base, int64_t now);
 
 /* ---- append.c ---- */
 

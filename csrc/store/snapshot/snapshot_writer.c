@@ -55,21 +55,13 @@ static int put(sdm_snapshot_writer *w, const void *from, size_t size) {
 
 /* ---- the file ---- */
 
-/* Whether the file that we have locked is still the one of that name, which whoever had the lock before may have put in its place. 1, 0, or a failure. */
-static int is_ours(sdm_snapshot_writer *w, sdm_file *f) {
-  sdm_file_info locked, named;
-  int rc = w->fs->info(f, &locked);
-  if (rc == 0) rc = w->fs->path_info(w->fs, w->fresh, &named);
-  if (rc < 0) return rc == SDM_NOT_FOUND ? 0 : rc;
-  return locked.inode == named.inode && locked.device == named.device;
-}
-
 static int take_file(sdm_snapshot_writer *w) {
   sdm_file *f;
   int rc = w->fs->open(w->fs, w->fresh, SDM_OPEN_WRITE | SDM_OPEN_CREATE | SDM_OPEN_LOCKS, &f);
   if (rc < 0) return rc;
   rc = w->fs->lock(f, 0, SDM_LOCK_EXCLUSIVE, false);
-  if (rc == 0) rc = is_ours(w, f);
+  /* The previous holder of the lock may have renamed the file into place. */
+  if (rc == 0) rc = sdm_file_has_name(f, w->fresh);
   if (rc == 0 || rc == SDM_LOCKED) rc = sdm_fail(SDM_BUSY, "%s is being written by another table", w->path);
   if (rc == 1) w->file = f;
   else w->fs->close(f);
