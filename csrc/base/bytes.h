@@ -5,6 +5,7 @@
 #ifndef SDM_BASE_BYTES_H
 #define SDM_BASE_BYTES_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <string.h>
@@ -15,6 +16,8 @@ static inline uint64_t sdm_get64(const uint8_t *p) { uint64_t v; memcpy(&v, p, 8
 static inline void sdm_put16(uint8_t *p, uint16_t v) { v = __builtin_bswap16(v); memcpy(p, &v, 2); }
 static inline void sdm_put32(uint8_t *p, uint32_t v) { v = __builtin_bswap32(v); memcpy(p, &v, 4); }
 static inline void sdm_put64(uint8_t *p, uint64_t v) { v = __builtin_bswap64(v); memcpy(p, &v, 8); }
+
+static inline bool sdm_is_zeroed(const uint8_t *p, size_t n) { return n == 0 || (*p == 0 && memcmp(p, p + 1, n - 1) == 0); }
 
 #define SDM_VARINT_MAX 5      /* bytes of the longest int varint */
 #define SDM_VARLONG_MAX 10    /* bytes of the longest long varint */

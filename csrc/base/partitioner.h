@@ -21,5 +21,6 @@ typedef struct sdm_partitioning {
 } sdm_partitioning;
 
 int32_t sdm_partition_of(sdm_partitioning by, const void *key, size_t size);
+uint32_t sdm_crc32(const uint8_t *key, size_t size);
 
 #endif

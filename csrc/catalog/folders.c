@@ -296,12 +296,7 @@ int sdm_folder_ensure(sdm_store *s, const char *topic, const sdm_uuid *id, int32
 char *sdm_folder_deleted_path(sdm_store *s, const char *topic, const sdm_uuid *id, int32_t partition) {
   enum { NAME_MAX_BYTES = 255, REST = 32 + 1 + 11 + 1 + 7 };
   char hex[33];
-  for (int i = 0; i < 16; i++) {
-    static const char digits[] = "0123456789abcdef";
-    hex[2 * i] = digits[id->bytes[i] >> 4];
-    hex[2 * i + 1] = digits[id->bytes[i] & 15];
-  }
-  hex[32] = 0;
+  for (int i = 0; i < 16; i++) snprintf(hex + 2 * i, 3, "%02x", id->bytes[i]);
   return sdm_format("%s/%.*s-%d.%s-delete", s->env.root, NAME_MAX_BYTES - REST, topic, partition, hex);
 }
 

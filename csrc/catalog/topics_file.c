@@ -14,6 +14,7 @@
 #include "catalog/topics_file.h"
 
 #include <inttypes.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/decimal.h"
@@ -65,11 +66,9 @@ static char *take_word(char **p) {
 }
 
 static bool parse_count(const char *text, int32_t *out) {
-  int64_t n = 0;
   size_t size = strlen(text);
   if (size == 0 || size > 9 || text[0] == '0' || strspn(text, "0123456789") != size) return false;
-  for (; *text; text++) n = n * 10 + (*text - '0');
-  *out = (int32_t)n;
+  *out = (int32_t)strtol(text, NULL, 10);
   return true;
 }
 
@@ -141,8 +140,7 @@ static int take_default(parser *p, char *rest) {
 
 static bool parse_hex(const char *text, uint64_t *out) {
   if (strlen(text) != 16 || strspn(text, "0123456789abcdef") != 16) return false;
-  *out = 0;
-  for (; *text; text++) *out = *out << 4 | (uint64_t)(*text <= '9' ? *text - '0' : *text - 'a' + 10);
+  *out = strtoull(text, NULL, 16);
   return true;
 }
 

@@ -2,12 +2,11 @@
 
 #include <string.h>
 
+#include "base/bytes.h"
 #include "base/mem.h"
 #include "os/page_cache.h"
 
 enum { BLOCK = 1 << 20 };
-
-static bool all_zero(const uint8_t *p, size_t n) { return n == 0 || (*p == 0 && memcmp(p, p + 1, n - 1) == 0); }
 
 static int64_t hole_end(sdm_file *f, int64_t position, int64_t limit) {
   int64_t end = sdm_fs_skip_hole(f, position);
@@ -24,7 +23,7 @@ static int copy_bytes(sdm_file *in, int64_t file_size, int64_t size, sdm_file *o
   sdm_cache_guard_reads(&source, in, size < file_size ? size : file_size);
   for (; rc == 0 && got == BLOCK && at < size; at += (int64_t)got) {
     rc = in->fs->read(in, block, size - at < BLOCK ? (size_t)(size - at) : BLOCK, at, &got);
-    bool zeros = rc == 0 && all_zero(block, got);
+    bool zeros = rc == 0 && sdm_is_zeroed(block, got);
     if (rc == 0 && !zeros) rc = out->fs->write(out, block, got, at);
     if (rc < 0) got = 0;
     sdm_cache_passed(&source, at);

@@ -35,11 +35,8 @@ static int list(folder *d) {
 /* A .snapshot counts as a segment's file here: it goes and comes with the others. */
 static bool base_of(const char *name, int64_t *base, const char **suffix) {
   const char *dot;
-  char digits[21];
   if (strlen(name) < 21 || name[20] != '.' || strspn(name, "0123456789") != 20) return false;
-  memcpy(digits, name, 20);
-  digits[20] = 0;
-  *base = strtoll(digits, NULL, 10);
+  *base = strtoll(name, NULL, 10);
   dot = strchr(name + 21, '.');
   *suffix = dot ? dot : "";
   return true;

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/bytes.h"
+#include "base/partitioner.h"
 
 enum {
   WINDOW = 256 * 1024,
@@ -80,22 +81,14 @@ static int corrupt(const sdm_scanner *s, const sdm_batch *b) {
                   (long long)s->position, b->size, (long long)b->base_offset, (long long)sdm_batch_last_offset(b));
 }
 
-static uint32_t crc32_of(const uint8_t *p, size_t size) {       /* of the formats before Kafka 0.11; met once, then refused */
-  uint32_t crc = ~0u;
-  for (size_t i = 0; i < size; i++) {
-    crc ^= p[i];
-    for (int k = 0; k < 8; k++) crc = crc >> 1 ^ (crc & 1 ? 0xedb88320u : 0);
-  }
-  return ~crc;
-}
-
 /* The magic is that of an old format. Only a message whose own CRC holds is one; else it is the front of a batch whose rest reads as zeros. */
 static int refuse_old(sdm_scanner *s, int rc) {
   enum { CRC = 12, CRC_FROM = 16 };
   int64_t size = SDM_BATCH_PREFIX + (int64_t)sdm_get32(here(s) + 8);
   int have = size <= CRC_FROM ? 0 : look(s, size, size);
   if (have < 0) return have;
-  if (have == 1 && sdm_get32(here(s) + CRC) == crc32_of(here(s) + CRC_FROM, (size_t)size - CRC_FROM)) return rc;
+  /* The formats before Kafka 0.11 use CRC-32. Such a message is met once, then refused. */
+  if (have == 1 && sdm_get32(here(s) + CRC) == sdm_crc32(here(s) + CRC_FROM, (size_t)size - CRC_FROM)) return rc;
   return sdm_fail(SDM_CORRUPT, "neither a batch nor an intact message of an old format");
 }
 
@@ -313,17 +306,12 @@ static int valid_here(sdm_scanner *s, int64_t offset, sdm_batch *b) {
   return 1;
 }
 
-static bool all_zeros(const uint8_t *p, size_t n) {
-  while (n > 0 && p[n - 1] == 0) n--;
-  return n == 0;
-}
-
 /* Returns the first position after the window that may hold a nonzero byte. Only zeros that were
 ** read suggest a hole, so a scan of other data makes no extra system calls. */
 static int64_t next_data(const sdm_scanner *s) {
   size_t last = s->window.size < SDM_BATCH_HEADER ? s->window.size : SDM_BATCH_HEADER;
   int64_t end = s->window_start + (int64_t)s->window.size;
-  if (end >= s->limit || !all_zeros(s->window.data + s->window.size - last, last)) return end;
+  if (end >= s->limit || !sdm_is_zeroed(s->window.data + s->window.size - last, last)) return end;
   return sdm_fs_skip_hole(s->file, end);
 }
 
@@ -337,7 +325,7 @@ static int leads_on(sdm_scanner *s, const sdm_batch *first, int64_t to) {
   int64_t at = s->position, far = to == ANYWHERE ? at + FAR : to;
   int rc = 1;
   for (s->position += b.size; s->position < far && s->limit - s->position >= SDM_BATCH_HEADER; s->position += b.size) {
-    if ((rc = look(s, SDM_BATCH_HEADER, SDM_BATCH_HEADER)) != 1 || all_zeros(here(s), SDM_BATCH_HEADER)) break;
+    if ((rc = look(s, SDM_BATCH_HEADER, SDM_BATCH_HEADER)) != 1 || sdm_is_zeroed(here(s), SDM_BATCH_HEADER)) break;
     rc = sdm_batch_decode(here(s), SDM_BATCH_HEADER, &b) == 0;
     if (rc == 0 || b.size > s->limit - s->position) break;
     s->spent += SDM_BATCH_HEADER;
@@ -429,7 +417,7 @@ int64_t sdm_scan_rest(sdm_scanner *s) {
 int sdm_scan_zeros_follow(sdm_scanner *s) {
   int64_t size = s->limit - s->position < SDM_BATCH_HEADER ? s->limit - s->position : SDM_BATCH_HEADER;
   int rc = size > 0 ? look(s, size, size) : 0;
-  return rc == 1 ? all_zeros(here(s), (size_t)size) : rc;
+  return rc == 1 ? sdm_is_zeroed(here(s), (size_t)size) : rc;
 }
 
 int sdm_scan_padding(sdm_scanner *s) {

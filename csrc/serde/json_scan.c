@@ -3,22 +3,15 @@
 #include <stdint.h>
 #include <string.h>
 
+#include "base/text.h"
+
 enum { DEPTH_MAX = 150 };
 
 static const char ESCAPED[] = "\"\\/bfnrt", MEANT[] = "\"\\/\b\f\n\r\t";
 
-static bool is_space(char c) { return c == ' ' || c == '\n' || c == '\t' || c == '\r'; }
-
-static bool is_digit(char c) { return c >= '0' && c <= '9'; }
-
 static int hex_value(char c) {
   int lower = c | 0x20;
-  return is_digit(c) ? c - '0' : lower >= 'a' && lower <= 'f' ? lower - 'a' + 10 : -1;
-}
-
-static const char *skip_space(const char *p) {
-  while (is_space(*p)) p++;
-  return p;
+  return sdm_is_digit(c) ? c - '0' : lower >= 'a' && lower <= 'f' ? lower - 'a' + 10 : -1;
 }
 
 static const char *fail(sdm_json_scanner *s, const char *at, const char *expected) {
@@ -46,16 +39,16 @@ static const char *skip_string(sdm_json_scanner *s, const char *p) {
 
 static const char *skip_number(const char *p) {
   p += *p == '-';
-  if (!is_digit(*p)) return NULL;
+  if (!sdm_is_digit(*p)) return NULL;
   p = *p == '0' ? p + 1 : sdm_skip_digits(p);
-  if (*p == '.' && is_digit(p[1])) p = sdm_skip_digits(p + 1);
+  if (*p == '.' && sdm_is_digit(p[1])) p = sdm_skip_digits(p + 1);
   if ((*p | 0x20) != 'e') return p;
   const char *exponent = p + 1 + (p[1] == '+' || p[1] == '-');
-  return is_digit(*exponent) ? sdm_skip_digits(exponent) : p;
+  return sdm_is_digit(*exponent) ? sdm_skip_digits(exponent) : p;
 }
 
 static bool is_word(char c) {
-  return is_digit(c) || ((c | 0x20) >= 'a' && (c | 0x20) <= 'z') || c == '.' || c == '+' ||
+  return sdm_is_digit(c) || ((c | 0x20) >= 'a' && (c | 0x20) <= 'z') || c == '.' || c == '+' ||
          c == '-';
 }
 
@@ -72,19 +65,19 @@ static const char *skip_value(sdm_json_scanner *s, const char *p, int depth) {
   if (*p != '{' && *p != '[') return *p == '"' ? skip_string(s, p) : skip_word(s, p);
   if (depth == DEPTH_MAX) return fail(s, p, "at most 150 levels of nesting");
   char closing = *p == '{' ? '}' : ']';
-  p = skip_space(p + 1);
+  p = sdm_json_skip_space(p + 1);
   if (*p == closing) return p + 1;
-  for (sdm_json_member m = {0};; p = skip_space(p + 1)) {
+  for (sdm_json_member m = {0};; p = sdm_json_skip_space(p + 1)) {
     if (closing == '}') {
       if (*p != '"') return fail(s, p, "a name in double quotes");
       if (!(m.name_end = skip_string(s, m.name = p))) return NULL;
-      p = skip_space(m.name_end);
+      p = sdm_json_skip_space(m.name_end);
       if (*p != ':') return fail(s, p, "':'");
-      p = skip_space(p + 1);
+      p = sdm_json_skip_space(p + 1);
     }
     if (!(m.value_end = skip_value(s, m.value = p, depth + 1))) return NULL;
     if (depth == 0 && s->visit) s->visit(s->context, &m);
-    p = skip_space(m.value_end);
+    p = sdm_json_skip_space(m.value_end);
     if (*p == closing) return p + 1;
     if (*p != ',') return fail(s, p, closing == '}' ? "',' or '}'" : "',' or ']'");
   }
@@ -142,7 +135,7 @@ char *sdm_json_minify(char *out, const char *p, const char *end) {
     } else if (*p == '"') {
       in_string = !in_string;
     }
-    if (in_string || !is_space(*p)) *out++ = *p;
+    if (in_string || !sdm_json_is_space(*p)) *out++ = *p;
   }
   return out;
 }

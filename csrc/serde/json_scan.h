@@ -35,6 +35,15 @@ static inline const char *sdm_skip_digits(const char *p) {
   return p;
 }
 
+static inline bool sdm_json_is_space(char c) {
+  return c == ' ' || c == '\n' || c == '\t' || c == '\r';
+}
+
+static inline const char *sdm_json_skip_space(const char *p) {
+  while (sdm_json_is_space(*p)) p++;
+  return p;
+}
+
 bool sdm_is_utf8(const char *p, const char *end);
 
 #endif

@@ -102,15 +102,17 @@ double sdm_strtod(const char *text, char **end) {
   return value;
 }
 
+static inline char *put_base64(char *out, int a, int b, int c) {
+  static const char DIGITS[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
+  int bits = a << 16 | b << 8 | c;
+  for (int i = 0; i < 4; i++) out[i] = DIGITS[bits >> (18 - 6 * i) & 63];
+  return out + 4;
+}
+
 char *sdm_spell_base64(char *out, const uint8_t *p, size_t size) {
-  static const char ALPHABET[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-  for (size_t i = 0; i < size; i += 3, out += 4) {
-    size_t left = size - i;
-    int bits = p[i] << 16 | (left > 1 ? p[i + 1] << 8 : 0) | (left > 2 ? p[i + 2] : 0);
-    out[0] = ALPHABET[bits >> 18];
-    out[1] = ALPHABET[bits >> 12 & 63];
-    out[2] = (char)(left > 1 ? ALPHABET[bits >> 6 & 63] : '=');
-    out[3] = (char)(left > 2 ? ALPHABET[bits & 63] : '=');
-  }
+  for (; size >= 3; p += 3, size -= 3) out = put_base64(out, p[0], p[1], p[2]);
+  if (size == 0) return out;
+  out = put_base64(out, p[0], size == 2 ? p[1] : 0, 0);
+  memset(out - (3 - size), '=', 3 - size);
   return out;
 }

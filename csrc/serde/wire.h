@@ -4,6 +4,7 @@
 
 #include <string.h>
 
+#include "base/bytes.h"
 #include "serde/output.h"
 
 typedef struct sdm_wire {
@@ -21,8 +22,6 @@ static inline bool sdm_wire_varint(sdm_wire *w, uint64_t *out) {
   }
   return sdm_output_fail(w->o, "it is truncated");
 }
-
-static inline int64_t sdm_unzigzag(uint64_t n) { return (int64_t)((n >> 1) ^ (0 - (n & 1))); }
 
 static inline bool sdm_wire_signed(sdm_wire *w, int64_t *out) {
   uint64_t n;

@@ -28,11 +28,6 @@ static int wrong(sdm_index_audit *x, int i, const char *what) {
   return give_up(x, i, at, sdm_fail(SDM_CORRUPT, "%s: the entry at position %lld of the %s %s", x->cursors[i].file->path, (long long)at, kinds[i].name, what));
 }
 
-static bool is_padding(const uint8_t *p, int64_t size) {
-  while (size > 0 && p[size - 1] == 0) size--;
-  return size == 0;
-}
-
 /* 1: *entry is the one in hand. 0: there is no more. */
 static int peek(sdm_index_audit *x, int i, const uint8_t **entry) {
   sdm_index_cursor *c = &x->cursors[i];
@@ -45,7 +40,7 @@ static int peek(sdm_index_audit *x, int i, const uint8_t **entry) {
     if (c->block_size < (size_t)size) return 0;
   }
   *entry = c->block + (c->position - c->block_at);
-  return !(!x->ours && !x->closed && is_padding(*entry, size));
+  return !(!x->ours && !x->closed && sdm_is_zeroed(*entry, (size_t)size));
 }
 
 static void advance(sdm_index_audit *x, int i) { x->cursors[i].position += kinds[i].entry; }

@@ -4,17 +4,6 @@
 
 #include "base/mem.h"
 
-/* Three texts behind each other, in one allocation. */
-static char *join_texts(const char *topic, const char *file, const char *message) {
-  size_t a = strlen(topic) + 1, b = strlen(file) + 1, c = strlen(message) + 1;
-  char *text = sdm_malloc(a + b + c);
-  if (!text) return NULL;
-  memcpy(text, topic, a);
-  memcpy(text + a, file, b);
-  memcpy(text + a + b, message, c);
-  return text;
-}
-
 int sdm_report_problem(sdm_verification *v, const char *file, int64_t position, int64_t offset, int code, sdm_harm harm) {
   sdm_verify_report *r = v->report;
   if (r->problem_count == SDM_PROBLEMS_MAX) {
@@ -22,7 +11,8 @@ int sdm_report_problem(sdm_verification *v, const char *file, int64_t position, 
     return 0;
   }
   if (!r->problems && !(r->problems = sdm_malloc(SDM_PROBLEMS_MAX * sizeof *r->problems))) return sdm_no_memory();
-  char *text = join_texts(v->topic, file, sdm_errmsg());
+  /* Three texts behind each other, in one allocation. */
+  char *text = sdm_format("%s%c%s%c%s", v->topic, '\0', file, '\0', sdm_errmsg());
   if (!text) return sdm_no_memory();
   sdm_problem *p = &r->problems[r->problem_count++];
   *p = (sdm_problem){.topic = text, .partition = v->partition, .position = position, .offset = offset, .code = code, .harm = harm};

@@ -112,19 +112,3 @@ uint8_t *sdml_escape_text(uint8_t *out, const uint8_t *bytes, size_t size) {
 uint8_t *sdml_escape_json(uint8_t *out, const uint8_t *bytes, size_t size) {
   return escape(out, bytes, size, true);
 }
-
-static inline uint8_t *put_base64(uint8_t *out, int a, int b, int c) {
-  static const uint8_t DIGITS[] =
-      "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-  int bits = a << 16 | b << 8 | c;
-  for (int i = 0; i < 4; i++) out[i] = DIGITS[bits >> (18 - 6 * i) & 63];
-  return out + 4;
-}
-
-uint8_t *sdml_base64(uint8_t *out, const uint8_t *bytes, size_t size) {
-  for (; size >= 3; bytes += 3, size -= 3) out = put_base64(out, bytes[0], bytes[1], bytes[2]);
-  if (size == 0) return out;
-  out = put_base64(out, bytes[0], size == 2 ? bytes[1] : 0, 0);
-  memset(out - (3 - size), '=', 3 - size);
-  return out;
-}

@@ -14,6 +14,4 @@ uint8_t *sdml_escape_text(uint8_t *out, const uint8_t *bytes, size_t size);
 /* The inside of a JSON string. Returns NULL if the bytes are not UTF-8. */
 uint8_t *sdml_escape_json(uint8_t *out, const uint8_t *bytes, size_t size);
 
-uint8_t *sdml_base64(uint8_t *out, const uint8_t *bytes, size_t size);
-
 #endif

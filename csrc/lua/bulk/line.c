@@ -3,6 +3,7 @@
 #include "base/bytes.h"
 #include "base/decimal.h"
 #include "lua/bulk/escape.h"
+#include "serde/spelling.h"
 
 #define PUT(out, literal) ((uint8_t *)mempcpy(out, literal, sizeof(literal) - 1))
 
@@ -48,7 +49,8 @@ static uint8_t *put_plain(sdml_line_format *f, uint8_t *out, int32_t p, const sd
 static uint8_t *put_member(uint8_t *out, const void *bytes, int32_t size) {
   if (size < 0) return PUT(out, "\":null");
   uint8_t *end = sdml_escape_json(PUT(out, "\":\""), bytes, (size_t)size);
-  if (!end) end = sdml_base64(PUT(out, "_base64\":\""), bytes, (size_t)size);
+  if (!end)
+    end = (uint8_t *)sdm_spell_base64((char *)PUT(out, "_base64\":\""), bytes, (size_t)size);
   return PUT(end, "\"");
 }
 

@@ -4,6 +4,7 @@
 #include <math.h>
 #include <string.h>
 
+#include "base/text.h"
 #include "lua/local.h"
 #include "serde/json_scan.h"
 #include "serde/spelling.h"
@@ -27,13 +28,6 @@ static const char *fail(reader *r, const char *p, const char *expected) {
   r->failed_at = p;
   r->expected = expected;
   return NULL;
-}
-
-static bool is_digit(char c) { return c >= '0' && c <= '9'; }
-
-static const char *skip_space(const char *p) {
-  while (*p == ' ' || *p == '\n' || *p == '\t' || *p == '\r') p++;
-  return p;
 }
 
 /* Each read function pushes one value and returns the end of its text, or fails with NULL. */
@@ -164,11 +158,11 @@ static const char *read_number(reader *r, const char *p, int position) {
   const char *digits = p + (*p == '-'), *point = sdm_skip_digits(digits), *end = point;
   if (point == digits || (*digits == '0' && point - digits > 1))
     return read_unusual_number(r, p, position);
-  if (*end == '.' && is_digit(end[1])) end = sdm_skip_digits(end + 1);
+  if (*end == '.' && sdm_is_digit(end[1])) end = sdm_skip_digits(end + 1);
   bool has_exponent = *end == 'e' || *end == 'E';
   if (has_exponent) {
     end += end[1] == '+' || end[1] == '-' ? 2 : 1;
-    if (!is_digit(*end)) return read_unusual_number(r, p, position);
+    if (!sdm_is_digit(*end)) return read_unusual_number(r, p, position);
     end = sdm_skip_digits(end);
   }
   if (!ends_number(*end)) return read_unusual_number(r, p, position);
@@ -220,9 +214,9 @@ static const char *read_items(reader *r, const char *p) {
   if (*p == ']') return p + 1;
   for (int position = 1; (p = read_value(r, p, position)); position++) {
     lua_rawseti(L, -2, position);
-    p = skip_space(p);
+    p = sdm_json_skip_space(p);
     if (*p != ',') return *p == ']' ? p + 1 : fail(r, p, "a comma or the end of the array");
-    p = skip_space(p + 1);
+    p = sdm_json_skip_space(p + 1);
   }
   return NULL;
 }
@@ -242,14 +236,14 @@ static void forget_spelling(lua_State *L) {
 static const char *read_members(reader *r, const char *p) {
   lua_State *L = r->L;
   if (*p == '}') return p + 1;
-  for (;; p = skip_space(p + 1)) {
+  for (;; p = sdm_json_skip_space(p + 1)) {
     if (*p != '"') return fail(r, p, "a member's name");
     if (!(p = read_string(r, p))) return NULL;
-    if (*(p = skip_space(p)) != ':') return fail(r, p, "a colon");
+    if (*(p = sdm_json_skip_space(p)) != ':') return fail(r, p, "a colon");
     if (r->has_spellings && sdml_has_key(L, -1)) forget_spelling(L);
-    if (!(p = read_value(r, skip_space(p + 1), 0))) return NULL;
+    if (!(p = read_value(r, sdm_json_skip_space(p + 1), 0))) return NULL;
     lua_rawset(L, -3);
-    p = skip_space(p);
+    p = sdm_json_skip_space(p);
     if (*p != ',') return *p == '}' ? p + 1 : fail(r, p, "a comma or the end of the object");
   }
 }
@@ -279,7 +273,7 @@ static const char *read_table(reader *r, const char *p) {
   if (!lua_checkstack(r->L, 12)) return fail(r, p, "less nesting");
   r->depth++;
   bool is_array = *p == '[';
-  p = skip_space(p + 1);
+  p = sdm_json_skip_space(p + 1);
   int size = r->depth <= COUNTED_DEPTH_MAX ? count_members(p) : 0;
   lua_createtable(r->L, is_array ? size : 0, is_array ? 0 : size);
   p = (is_array ? read_items : read_members)(r, p);
@@ -290,7 +284,7 @@ static const char *read_table(reader *r, const char *p) {
 static const char *read_value(reader *r, const char *p, int position) {
   if (r->depth > DEPTH_MAX) return fail(r, p, "less nesting");
   if (*p == '"') return read_string(r, p);
-  if (is_digit(*p) || *p == '-' || *p == '+') return read_number(r, p, position);
+  if (sdm_is_digit(*p) || *p == '-' || *p == '+') return read_number(r, p, position);
   if (*p == '[' || *p == '{') return read_table(r, p);
   if (strncmp(p, "null", 4) == 0) {
     lua_pushvalue(r->L, NULL_VALUE);
@@ -313,8 +307,9 @@ static int json_read(lua_State *L) {
   lua_pushnil(L);
   reader r = {.L = L};
   bool is_wide = size >= 2 && text[1] == '\0'; /* Its first digit must not pass for the value. */
-  const char *end = is_wide ? fail(&r, text + 1, "UTF-8") : read_value(&r, skip_space(text), 0);
-  if (end && *(end = skip_space(end)) != '\0') end = fail(&r, end, "the end");
+  const char *end =
+      is_wide ? fail(&r, text + 1, "UTF-8") : read_value(&r, sdm_json_skip_space(text), 0);
+  if (end && *(end = sdm_json_skip_space(end)) != '\0') end = fail(&r, end, "the end");
   if (end) {
     lua_pushvalue(L, DEFERRED);
     return 2;
