@@ -25,4 +25,7 @@ static inline int64_t sdm_sub_sat(int64_t a, int64_t b) {
   return !__builtin_sub_overflow(a, b, &r) ? r : a < 0 ? INT64_MIN : INT64_MAX;
 }
 
+static inline int64_t sdm_min(int64_t a, int64_t b) { return a < b ? a : b; }
+static inline int64_t sdm_max(int64_t a, int64_t b) { return a > b ? a : b; }
+
 #endif

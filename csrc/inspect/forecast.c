@@ -20,14 +20,14 @@
 static bool is_compacted(const sdm_survey *s) { return s->cfg.cleanup_policy & SDM_POLICY_COMPACT; }
 
 static int64_t last_of(int64_t known, int64_t horizon) {
-  return known == SDM_NEVER ? horizon : sdm_later(known, horizon);
+  return known == SDM_NEVER ? horizon : sdm_max(known, horizon);
 }
 
 static int note_horizon(const sdm_survey *s, const sdm_batch *b, const uint8_t *bytes,
                         sdm_buf *plain, sdm_segment_forecast *out) {
   sdm_record_iter it;
   sdm_record r;
-  int64_t horizon = sdm_later(sdm_batch_horizon(b), s->out->now);
+  int64_t horizon = sdm_max(sdm_batch_horizon(b), s->out->now);
   int rc = sdm_record_iter_open(&it, b, bytes, plain);
   while (rc == 0 && sdm_record_next(&it, &r) == 1) {
     if (r.value_size >= 0) {
@@ -39,11 +39,11 @@ static int note_horizon(const sdm_survey *s, const sdm_batch *b, const uint8_t *
       int64_t first = sdm_unread_purge_time(sdm_batch_horizon(b), out->modified_ms);
       int64_t last = sdm_unread_purge_time(sdm_batch_horizon(b), SDM_NEVER);
       out->last_horizon = last_of(out->last_horizon, first <= s->out->now ? s->out->now : last);
-      s->out->missed_at = sdm_earlier(s->out->missed_at, first);
-      out->first_horizon = sdm_earlier(out->first_horizon, sdm_later(s->out->missed_at, horizon));
+      s->out->missed_at = sdm_min(s->out->missed_at, first);
+      out->first_horizon = sdm_min(out->first_horizon, sdm_max(s->out->missed_at, horizon));
     } else {
       out->last_horizon = last_of(out->last_horizon, horizon);
-      out->first_horizon = sdm_earlier(out->first_horizon, horizon);
+      out->first_horizon = sdm_min(out->first_horizon, horizon);
     }
   }
   return rc;
@@ -111,7 +111,7 @@ static int describe_segment(const sdm_survey *s, size_t i, const sdm_end *end) {
   }
   bool is_dirty = out->size > 0 && out->next_offset > f->first_dirty;
   if (is_dirty && out->next_offset > sdm_unread_from(&s->cfg)) {
-    f->missed_at = sdm_earlier(f->missed_at, sdm_add_sat(out->modified_ms, SDM_UNREAD_MS));
+    f->missed_at = sdm_min(f->missed_at, sdm_add_sat(out->modified_ms, SDM_UNREAD_MS));
   }
   if (first_batch > 0) {
     out->overdue_at = sdm_survey_time(s, i, sdm_overdue_time, first_batch, f->now);
@@ -133,8 +133,8 @@ static int describe_log(const sdm_survey *s) {
     return sdm_fail(SDM_NOT_FOUND, "%s keeps rolling; try again", s->log->dir);
   }
   if (end.first_append_ms >= 0) {
-    int64_t since = sdm_earlier(end.first_append_ms, f->now);
-    f->roll_at = sdm_later(f->now, sdm_roll_time(&s->cfg, since, end.jitter_ms));
+    int64_t since = sdm_min(end.first_append_ms, f->now);
+    f->roll_at = sdm_max(f->now, sdm_roll_time(&s->cfg, since, end.jitter_ms));
   }
   int rc = sdm_transactions_get(s->log, &transactions);
   f->first_open = transactions ? transactions->first_open : INT64_MAX;

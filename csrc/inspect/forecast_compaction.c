@@ -43,7 +43,7 @@ static int64_t next_event(const sdm_forecast *f, int64_t after) {
     const sdm_segment_forecast *s = &f->segments[i];
     const int64_t times[] = {s->expires_at, s->compactable_at, s->overdue_at, f->roll_at};
     for (size_t k = 0; k < sizeof times / sizeof *times; k++) {
-      if (times[k] > after) next = sdm_earlier(next, times[k]);
+      if (times[k] > after) next = sdm_min(next, times[k]);
     }
   }
   return next;
@@ -55,7 +55,7 @@ static int64_t first_rewrite(const sdm_survey *s) {
   for (size_t i = 0; i < f->count; i++) {
     const sdm_segment_forecast *segment = &f->segments[i];
     if (segment->first_horizon > segment->expires_at) continue;
-    f->rewrite_at = sdm_earlier(f->rewrite_at, segment->first_horizon);
+    f->rewrite_at = sdm_min(f->rewrite_at, segment->first_horizon);
   }
   for (int64_t at = f->now; at <= f->rewrite_at && at != SDM_NEVER; at = next_event(f, at)) {
     sdm_cleanable c = range_at(f, at, at);
@@ -120,11 +120,11 @@ static sdm_prediction bounds(const sdm_survey *s, size_t i, sdm_prediction range
   sdm_cleanable worst = {.clean_bytes = 2 * older_bytes, .dirty_bytes = segment->size};
   bool certain = !s->policy && sdm_cleaning_due(&worst, &s->cfg);
   sdm_prediction p = range;
-  p.not_after = certain ? range.not_before : sdm_later(range.not_before, segment->overdue_at);
+  p.not_after = certain ? range.not_before : sdm_max(range.not_before, segment->overdue_at);
   /* Retention may delete the older segment that limits the range. */
   if (s->cfg.cleanup_policy & SDM_POLICY_DELETE) p.not_before = eligible(f, i).not_before;
-  p.not_before = sdm_later(p.not_before, f->rewrite_at);
-  p.not_after = sdm_later(p.not_after, p.not_before);
+  p.not_before = sdm_max(p.not_before, f->rewrite_at);
+  p.not_after = sdm_max(p.not_after, p.not_before);
   return p;
 }
 

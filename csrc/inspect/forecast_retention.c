@@ -15,7 +15,7 @@ static bool is_unread(const sdm_survey *s, size_t i) {
 /* A rule would delete the segment at `at`, if every group had read it. */
 static sdm_prediction waiting(sdm_prediction by_size, int64_t at) {
   if (at == SDM_NEVER || by_size.not_after != SDM_NEVER) return by_size;
-  return (sdm_prediction){"retention_groups", sdm_earlier(at, by_size.not_before), SDM_NEVER};
+  return (sdm_prediction){"retention_groups", sdm_min(at, by_size.not_before), SDM_NEVER};
 }
 
 /* Names what makes a segment outlive the retention of its oldest records. */
@@ -35,7 +35,7 @@ static sdm_prediction by_configs(const sdm_survey *s, size_t i, int64_t newest, 
   }
   sdm_prediction p = exactly(cfg->retention_bytes >= 0 ? "retention_size" : "unlimited", SDM_NEVER);
   if (sdm_exceeds_retention_bytes(cfg, newer_bytes)) {
-    p = exactly("retention_size", sdm_later(from, sdm_closed_at(s->out, i)));
+    p = exactly("retention_size", sdm_max(from, sdm_closed_at(s->out, i)));
   }
   int64_t at =
       expires_by_time(cfg) ? sdm_survey_time(s, i, sdm_expiry_time, newest, from) : SDM_NEVER;
@@ -47,12 +47,12 @@ static int by_script(const sdm_survey *s, size_t i, int64_t from, sdm_prediction
   enum { DELETES = 1 << SDM_VERDICT_DELETE, ALLOWS = DELETES | 1 << SDM_VERDICT_NONE };
   sdm_policy_segment about;
   int64_t allowed = SDM_NEVER, deleted = SDM_NEVER;
-  from = sdm_later(from, sdm_closed_at(s->out, i));
+  from = sdm_max(from, sdm_closed_at(s->out, i));
   int rc = sdm_policy_describe(s->log, s->segments + i, s->out->count - i, 0, s->out->now, &about);
   if (rc == 0) rc = sdm_policy_of_segment(s->policy, &about, &(sdm_verdict){0});
   if (rc == 0) rc = sdm_survey_script(s, &about, NULL, ALLOWS, p->not_after, &allowed);
   if (rc == 0) rc = sdm_survey_script(s, &about, NULL, DELETES, from, &deleted);
-  int64_t at = is_unread(s, i) ? allowed : sdm_earlier(allowed, deleted);
+  int64_t at = is_unread(s, i) ? allowed : sdm_min(allowed, deleted);
   if (at != p->not_after) *p = exactly("policy_script", at);
   if (is_unread(s, i)) *p = waiting(*p, deleted);
   return rc;
@@ -109,7 +109,7 @@ void sdm_forecast_retention_after_rewrite(const sdm_survey *s) {
   sdm_forecast *f = s->out;
   int64_t newest = f->now;
   if (f->rewrite_at == SDM_NEVER) return;
-  for (size_t i = 0; i < f->count; i++) newest = sdm_later(newest, f->segments[i].max_timestamp);
+  for (size_t i = 0; i < f->count; i++) newest = sdm_max(newest, f->segments[i].max_timestamp);
   bool bounded = expires_by_time(&s->cfg) && !s->policy && !f->retention_failure.code &&
                  !is_unread(s, f->count - 1);
   int64_t deadline = bounded ? sdm_expiry_time(&s->cfg, newest) : SDM_NEVER;
@@ -117,6 +117,6 @@ void sdm_forecast_retention_after_rewrite(const sdm_survey *s) {
     sdm_prediction *p = &f->segments[i].deletion;
     if (p->not_before < f->rewrite_at || p->not_before == SDM_NEVER) continue;
     p->not_before = f->rewrite_at;
-    p->not_after = sdm_later(deadline, f->rewrite_at);
+    p->not_after = sdm_max(deadline, f->rewrite_at);
   }
 }

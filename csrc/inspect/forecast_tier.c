@@ -13,8 +13,8 @@ static int expiry(const sdm_survey *s, const sdm_log_config *local, size_t i, in
   int64_t written =
       sdm_plausible_timestamp(s->log, s->segments + i, s->out->count - i, end.modified_ms, from);
   if (sdm_expiry_time(local, written) > from) written = end.modified_ms;
-  *out = sdm_later(from, sdm_expiry_time(local, written));
-  if (*out >= newest) *out = sdm_later(from, sdm_expiry_time(local, newest));
+  *out = sdm_max(from, sdm_expiry_time(local, written));
+  if (*out >= newest) *out = sdm_max(from, sdm_expiry_time(local, newest));
   return rc;
 }
 
@@ -24,8 +24,8 @@ static int by_configs(const sdm_survey *s, size_t i, int64_t newer_bytes, int64_
   int64_t by_size = SDM_NEVER, by_time = SDM_NEVER;
   int rc = local.retention_ms >= 0 ? expiry(s, &local, i, from, &by_time) : 0;
   if (sdm_exceeds_retention_bytes(&local, newer_bytes))
-    by_size = sdm_later(from, sdm_closed_at(s->out, i));
-  p->not_before = p->not_after = sdm_earlier(by_size, by_time);
+    by_size = sdm_max(from, sdm_closed_at(s->out, i));
+  p->not_before = p->not_after = sdm_min(by_size, by_time);
   p->rule = local.retention_bytes >= 0 ? "local_retention_size" : "local_unlimited";
   if (by_time < by_size) p->rule = "local_retention_time";
   return rc;
@@ -56,7 +56,7 @@ static int predict_evictions(const sdm_survey *s) {
     newer_bytes -= segment->size;
     if (sdm_segment_is_remote(s->segments[i]) || (active && segment->size == 0)) continue;
     int rc = by_configs(s, i, newer_bytes, older_gone, &segment->eviction);
-    older_gone = sdm_earlier(segment->eviction.not_before, segment->expires_at);
+    older_gone = sdm_min(segment->eviction.not_before, segment->expires_at);
     /* The active segment is rolled in order to move, which can advance its deletion. */
     if (rc == 0 && active && segment->eviction.not_before < f->roll_at) {
       f->roll_at = segment->eviction.not_before;

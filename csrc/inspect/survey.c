@@ -12,7 +12,7 @@ int64_t sdm_survey_time(const sdm_survey *s, size_t i, sdm_time_rule *rule, int6
     if (at <= from) return from;
     from = at;
   }
-  return sdm_later(from, rule(&s->cfg, timestamp));
+  return sdm_max(from, rule(&s->cfg, timestamp));
 }
 
 static int returns_at(const sdm_survey *s, const sdm_policy_segment *segment,

@@ -20,9 +20,6 @@ typedef struct sdm_survey {
   sdm_forecast *out;
 } sdm_survey;
 
-static inline int64_t sdm_earlier(int64_t a, int64_t b) { return a < b ? a : b; }
-static inline int64_t sdm_later(int64_t a, int64_t b) { return a > b ? a : b; }
-
 static inline int64_t sdm_closed_at(const sdm_forecast *f, size_t i) {
   return i + 1 < f->count ? f->now : f->roll_at;
 }

@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "base/clock.h"
 #include "base/mem.h"
 #include "log/attach.h"
 #include "log/offsets.h"
@@ -11,12 +12,10 @@
 
 /* ---- the files ---- */
 
-static int64_t larger(int64_t a, int64_t b) { return a > b ? a : b; }
-
 static void set_start(sdm_log *l, int64_t kept) {
   sdm_mutex_lock(&l->lock);
   int64_t start = l->count ? l->segments[0]->base_offset : 0;
-  l->bare_start = l->bare_recorded_start = larger(start, larger(kept, l->bare_state.log_start));
+  l->bare_start = l->bare_recorded_start = sdm_max(start, sdm_max(kept, l->bare_state.log_start));
   if (l->bare_start > l->bare_end.sealed_end) l->bare_start = l->bare_end.sealed_end;
   const sdm_state_file *state = &l->bare_state;
   atomic_store(&l->bare_native, state->clean && state->foreign_end == 0 && state->end == l->bare_end.sealed_end &&
@@ -45,7 +44,7 @@ static int read_state(sdm_log *l, uint64_t stamp, sdm_names *names) {
   int64_t broker_end = sdm_broker_end(names);
   sdm_mutex_lock(&l->lock);
   l->bare_state = state;
-  atomic_store(&l->bare_cleaned_end, state.sequence == 0 || state.damaged ? INT64_MAX : larger(state.cleaned_end, broker_end));
+  atomic_store(&l->bare_cleaned_end, state.sequence == 0 || state.damaged ? INT64_MAX : sdm_max(state.cleaned_end, broker_end));
   sdm_mutex_unlock(&l->lock);
   return 0;
 }

@@ -149,14 +149,12 @@ static int reader_close(lua_State *L) {
 
 /* ---- iterating ---- */
 
-static int64_t later(int64_t a, int64_t b) { return a > b ? a : b; }
-
 /* Until when to wait. Whether there is anything is not known before the cluster has answered: for that the store's own time is taken. */
 static int64_t limit(const sdkl_reader *r) {
   int64_t patience = sdkl_timeout_ms(r->store);
   if (!r->follows) return sdm_monotonic_ms() + patience + sdk_transfer_extra_ms(r->store->client);
   if (r->timeout_ms == SDML_NO_TIMEOUT) return INT64_MAX;
-  return sdm_monotonic_ms() + (r->at_end ? r->timeout_ms : later(r->timeout_ms, patience));
+  return sdm_monotonic_ms() + (r->at_end ? r->timeout_ms : sdm_max(r->timeout_ms, patience));
 }
 
 static int no_answer(const sdkl_reader *r) {
@@ -211,7 +209,7 @@ static int take_record(sdkl_reader *r, const sdk_record *record) {
 
 /* 1: there is nothing more to come. */
 static int take_end(lua_State *L, sdkl_reader *r, const sdk_record *record) {
-  r->position = later(record->offset, r->position);
+  r->position = sdm_max(record->offset, r->position);
   int rc = is_end(L, r);
   if (rc < 0) return rc;
   r->at_end = rc == 1;

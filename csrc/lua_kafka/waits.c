@@ -4,10 +4,8 @@
 #include "lua_kafka/sdkl.h"
 #include "os/host.h"
 
-static int64_t sooner(int64_t a, int64_t b) { return a < b ? a : b; }
-
 int64_t sdkl_timeout_ms(const sdkl_store *s) {
-  int64_t timeout_ms = sdk_client_timeout_ms(s->client), until = sooner(sdkl_agent_until(), s->limit);
+  int64_t timeout_ms = sdk_client_timeout_ms(s->client), until = sdm_min(sdkl_agent_until(), s->limit);
   int64_t left = until == INT64_MAX ? timeout_ms : until - sdm_monotonic_ms();
   return left > timeout_ms ? timeout_ms : left > 1 ? left : 1;
 }

@@ -74,8 +74,6 @@ static cache *get_cache(void) {
   return c && c->fork_count == sdm_fork_count() ? c : NULL;
 }
 
-static int64_t smaller(int64_t a, int64_t b) { return a < b ? a : b; }
-
 /* A reader may skip a lost object, so only a tier that returns its marker can prove the loss. */
 static int check_reachable(sdm_remote *remote, const char *url) {
   sdm_buf text = SDM_BUF_INIT;
@@ -113,7 +111,7 @@ static void finish_block(run *r, block_state state) {
 static int fill_blocks(void *context, const void *bytes, size_t size) {
   run *r = context;
   for (const uint8_t *p = bytes, *end = p + size; p < end && r->finished < r->count;) {
-    int64_t at = r->received % BLOCK, n = smaller(end - p, BLOCK - at);
+    int64_t at = r->received % BLOCK, n = sdm_min(end - p, BLOCK - at);
     memcpy(r->blocks[r->finished]->data + at, p, (size_t)n);
     p += n;
     r->received += n;
@@ -208,8 +206,8 @@ static int start_run(const reading *by, int64_t first, int length, bool needed) 
   run *r = sdm_calloc(1, sizeof *r);
   if (!r) return sdm_no_memory();
   *r = (run){.cache = c, .object = *o, .position = first * BLOCK};
-  int rc = claim_blocks(by, r, first, (int)smaller(length, RUN_MAX), needed);
-  r->size = smaller((int64_t)r->count * BLOCK, o->size - r->position);
+  int rc = claim_blocks(by, r, first, (int)sdm_min(length, RUN_MAX), needed);
+  r->size = sdm_min((int64_t)r->count * BLOCK, o->size - r->position);
   bool claimed = rc == 0 && r->count > 0;
   if (claimed && sdm_thread_start(&thread, load, r) == 0) {
     sdm_remote_ref(o->remote); /* The thread needs the lock before it can drop this. */
@@ -249,7 +247,7 @@ static void mark_read(const reading *r, block *b) {
 }
 
 static void expire_within(block *b, int64_t ms) {
-  b->expires_ms = smaller(b->expires_ms, sdm_monotonic_ms() + ms);
+  b->expires_ms = sdm_min(b->expires_ms, sdm_monotonic_ms() + ms);
 }
 
 /* A call that will be repeated needs all its blocks at once, so it pins them. Many such calls
@@ -268,7 +266,7 @@ static int postpone(const reading *r, int64_t index, bool loading) {
                     r->object->key);
   }
   bool stalled = c->threads == 0 && now - c->loaded_ms > STALL_MS;
-  bool admitted = stalled || others < smaller(24 + 8 * held, BLOCKS - held);
+  bool admitted = stalled || others < sdm_min(24 + 8 * held, BLOCKS - held);
   int rc = !loading && admitted ? request_block(r, index) : 0;
   for (block *b = c->blocks; b < c->blocks + BLOCKS; b++) {
     if (b->call == r->call) b->pinned_until_ms = now + PIN_MS;
@@ -296,7 +294,7 @@ static int read_blocks(const reading *r, uint8_t *to, int64_t at, int64_t end) {
       return sdm_failure_tell((sdm_failure *)b->data);
     }
     if (b && b->state == READY) {
-      int64_t n = smaller(end - at, BLOCK - at % BLOCK);
+      int64_t n = sdm_min(end - at, BLOCK - at % BLOCK);
       to = mempcpy(to, b->data + at % BLOCK, (size_t)n);
       at += n;
       mark_read(r, b);

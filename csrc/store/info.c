@@ -1,6 +1,7 @@
 /* What a partition tells of itself: its segments and its numbers. */
 #include <string.h>
 
+#include "base/clock.h"
 #include "base/mem.h"
 #include "catalog/store.h"
 #include "cleaner/cleanable.h"
@@ -132,8 +133,6 @@ static int last_stable(sdm_log *l, int64_t end, int64_t *out) {
   return rc;
 }
 
-static int64_t least(int64_t a, int64_t b) { return a < b ? a : b; }
-
 int sdm_log_get_bounds(sdm_log *l, sdm_log_bounds *out) {
   sdm_log_stats s = {.purge_floor = -1};
   int64_t end, stable = 0;
@@ -143,7 +142,7 @@ int sdm_log_get_bounds(sdm_log *l, sdm_log_bounds *out) {
   int64_t start = sdm_log_start(l);
   if (l->control) take_counters(l->control, &s);
   else take_found(l, end, &s);
-  *out = (sdm_log_bounds){start, end, least(s.purge_floor, stable - 1), least(s.rewritten_end, stable)};
+  *out = (sdm_log_bounds){start, end, sdm_min(s.purge_floor, stable - 1), sdm_min(s.rewritten_end, stable)};
   return 0;
 }
 

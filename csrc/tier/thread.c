@@ -35,15 +35,13 @@ static bool pause_for(sdm_tier_thread *t, int64_t ms) {
   return !stop;
 }
 
-static int64_t smaller(int64_t a, int64_t b) { return a < b ? a : b; }
-
 static void *run(void *argument) {
   sdm_tier_thread *t = argument;
   sdm_store *s = t->store;
   uint64_t seen = 0;
   for (int64_t pause_ms = 0, due_ms = 0; pause_for(t, pause_ms);) {
     sdm_options o = sdm_store_copy_options(s);
-    int64_t interval = smaller(o.remote_task_interval_ms, o.retention_check_interval_ms);
+    int64_t interval = sdm_min(o.remote_task_interval_ms, o.retention_check_interval_ms);
     uint64_t current = activity(s);
     int rc = SDM_LOCKED;
     if (current != seen || sdm_monotonic_ms() >= due_ms)
@@ -53,7 +51,7 @@ static void *run(void *argument) {
       due_ms = sdm_monotonic_ms() + interval;
     }
     pause_ms =
-        rc == 0 ? 10 : smaller(rc == SDM_LOCKED ? POLL_MS : 2 * pause_ms + POLL_MS, interval);
+        rc == 0 ? 10 : sdm_min(rc == SDM_LOCKED ? POLL_MS : 2 * pause_ms + POLL_MS, interval);
   }
   return NULL;
 }

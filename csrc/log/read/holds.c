@@ -1,10 +1,8 @@
 #include "log/read/holds.h"
 
+#include "base/clock.h"
 #include "log/read/reader.h"
 #include "segment/remote_segment.h"
-
-static int64_t least(int64_t a, int64_t b) { return a < b ? a : b; }
-static int64_t most(int64_t a, int64_t b) { return a > b ? a : b; }
 
 static int64_t count_by_reading(sdm_log *l, int64_t from, int64_t to) {
   sdm_reader *reader = NULL;
@@ -23,8 +21,8 @@ static int64_t count_in(sdm_log *l, sdm_segment *s, int64_t next, int64_t from, 
   sdm_segment_rest(s);
   if (rc < 0) return to - from;
   if (from == s->base_offset && to == next) return records;
-  if (sdm_log_is_dense(l, s)) return most(0, least(to, s->base_offset + records) - from);
-  return sdm_segment_is_remote(s) ? least(records, to - from) : count_by_reading(l, from, to);
+  if (sdm_log_is_dense(l, s)) return sdm_max(0, sdm_min(to, s->base_offset + records) - from);
+  return sdm_segment_is_remote(s) ? sdm_min(records, to - from) : count_by_reading(l, from, to);
 }
 
 static int64_t count_records(sdm_log *l, int64_t from, int64_t to) {
@@ -33,7 +31,7 @@ static int64_t count_records(sdm_log *l, int64_t from, int64_t to) {
     sdm_segment *s = NULL;
     int64_t next = INT64_MAX;
     if (sdm_log_find(l, from, &s, &next) < 0) return count + to - from;
-    if (s) count += count_in(l, s, next, from, least(to, next));
+    if (s) count += count_in(l, s, next, from, sdm_min(to, next));
     sdm_segment_unref(s);
     from = next;
   }
@@ -42,9 +40,9 @@ static int64_t count_records(sdm_log *l, int64_t from, int64_t to) {
 
 void sdm_holds_count_unread(const sdm_holds *h, sdm_log *l, int64_t to,
                             int64_t out[SDM_GROUPS_MAX]) {
-  int64_t start = most(sdm_log_start(l), h->counted_to);
+  int64_t start = sdm_max(sdm_log_start(l), h->counted_to);
   for (size_t i = 0; i < h->count; i++) {
-    out[i] = count_records(l, most(start, h->of[i].committed), to);
+    out[i] = count_records(l, sdm_max(start, h->of[i].committed), to);
   }
 }
 
@@ -53,8 +51,8 @@ void sdm_holds_add_lost(sdm_holds *h, sdm_log *l, int64_t to,
   int64_t by_any = 0;
   for (size_t i = 0; i < h->count; i++) {
     h->of[i].lost += unread[i];
-    by_any = most(by_any, unread[i]);
+    by_any = sdm_max(by_any, unread[i]);
   }
-  h->counted_to = most(h->counted_to, to);
+  h->counted_to = sdm_max(h->counted_to, to);
   l->control->counters.unread_deleted += (uint64_t)by_any;
 }

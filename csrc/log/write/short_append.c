@@ -12,8 +12,6 @@
 
 enum { FRAMING_MAX = 16, RECORDS_MAX = SDM_STAGE_BYTES / 7 };
 
-static int64_t least(int64_t a, int64_t b) { return a < b ? a : b; }
-
 bool sdm_appender_prepare(sdm_appender *a, sdm_log *l, const sdm_log_config *cfg, int64_t timestamp,
                           int64_t now) {
   if (cfg->flush_messages != INT64_MAX || (timestamp | now) < 0) return false;
@@ -39,12 +37,12 @@ __attribute__((noinline)) static bool join_buffer(sdm_appender *a) {
   if (cfg->log_append_time && e->staged_max_timestamp != a->now) return false;
   if (sdm_sub_sat(a->now, e->staged_since_ms) > LOAD(a->log->env->linger_ms)) return false;
   if (sdm_log_should_roll(e, cfg, 0, a->timestamp, last, a->now)) return false;
-  a->room = least(least(SDM_STAGE_CAPACITY, LOAD(a->log->env->batch_size)),
-                  least(cfg->max_message_bytes, cfg->segment_bytes - e->position)) -
+  a->room = sdm_min(sdm_min(SDM_STAGE_CAPACITY, LOAD(a->log->env->batch_size)),
+                    sdm_min(cfg->max_message_bytes, cfg->segment_bytes - e->position)) -
             SDM_BATCH_HEADER - FRAMING_MAX;
   int64_t used = LOAD(e->staged_bytes);
   size_t span = sdm_mapping_safe_span(sdm_control_stage(c) + SDM_BATCH_HEADER + used);
-  a->room = least(a->room, used + (int64_t)span - FRAMING_MAX);
+  a->room = sdm_min(a->room, used + (int64_t)span - FRAMING_MAX);
   a->timestamp_delta = sdm_sub_sat(a->timestamp, e->staged_timestamp);
   a->end = e;
   a->commit = LOAD(c->commit);
@@ -55,7 +53,7 @@ __attribute__((noinline)) static bool join_buffer(sdm_appender *a) {
 ** and batch size, which another thread may have changed. */
 static bool general_path_agrees(const sdm_appender *a, sdm_record r, int64_t offset, int64_t size) {
   const sdm_log_config *cfg = a->cfg;
-  int64_t capacity = least(SDM_STAGE_CAPACITY, cfg->max_message_bytes);
+  int64_t capacity = sdm_min(SDM_STAGE_CAPACITY, cfg->max_message_bytes);
   r.offset = offset;
   return r.timestamp == a->timestamp && sdm_log_check_record(cfg, &r, a->now) == 0 &&
          size == (int64_t)sdm_record_size(&r, a->end->sealed_end, a->end->staged_timestamp) &&
