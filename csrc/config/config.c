@@ -330,13 +330,6 @@ int64_t sdm_config_file_delete_delay_ms(const sdm_config_set *topic, const sdm_c
   return value_of(topic, store, FILE_DELETE_DELAY_MS).integer;
 }
 
-static void copy_text(char *to, size_t size, const char *from) {
-  size_t n = strlen(from);
-  if (n >= size) n = size - 1;
-  memcpy(to, from, n);
-  to[n] = '\0';
-}
-
 void sdm_config_describe(const sdm_config_set *topic, const sdm_config_set *store, size_t i, sdm_described *out) {
   const sdm_rule *r = &RULES[i];
   sdm_setting_value v = value_of(topic, store, i);
@@ -351,7 +344,8 @@ void sdm_config_describe(const sdm_config_set *topic, const sdm_config_set *stor
     case SDM_RULE_BOOL: out->value.type = SDM_VALUE_BOOL; break;
     default:
       out->value.type = SDM_VALUE_STRING;
-      copy_text(out->storage, sizeof out->storage, r->kind == SDM_RULE_SCRIPT || r->kind == SDM_RULE_GROUPS ? v.text : sdm_rule_word(r, v.integer));
+      snprintf(out->storage, sizeof out->storage, "%.*s", (int)sizeof out->storage - 1,
+               r->kind == SDM_RULE_SCRIPT || r->kind == SDM_RULE_GROUPS ? v.text : sdm_rule_word(r, v.integer));
       out->value.string = r->kind == SDM_RULE_GROUPS && strlen(v.text) >= sizeof out->storage ? v.text : out->storage;
   }
 }

@@ -9,19 +9,10 @@
 
 enum { FIRST_STEP = SDM_IMPLIED_RESERVATION / 2 };
 
-static int open_state(sdm_fs *fs, const char *dir, int flags, sdm_file **out) {
-  return sdm_fs_open_in(fs, dir, SDM_STATE_NAME, flags, out);
-}
-
 int sdm_log_state_read(sdm_fs *fs, const char *dir, sdm_state_file *out) {
   uint8_t bytes[SDM_STATE_BYTES];
   size_t got = 0;
-  sdm_file *f;
-  int rc = open_state(fs, dir, SDM_OPEN_READ, &f);
-  if (rc == 0) {
-    rc = fs->read(f, bytes, sizeof bytes, 0, &got);
-    fs->close(f);
-  }
+  int rc = sdm_fs_read_start(fs, dir, SDM_STATE_NAME, bytes, sizeof bytes, &got);
   if (rc < 0 && rc != SDM_NOT_FOUND) return rc;
   sdm_state_decode(bytes, got, out);
   out->damaged = out->damaged || (rc == 0 && out->sequence == 0);
@@ -77,7 +68,7 @@ static int write_slot(sdm_log *l, int64_t reserved_end, bool clean) {
   bool created = first && sdm_fs_info_in(l->fs, l->dir, SDM_STATE_NAME, &(sdm_file_info){0}) == SDM_NOT_FOUND;
   bool is_implied = created && !clean && sdm_end_offset(e) == 0 && s.purge_floor < 0 && reserved_end <= SDM_IMPLIED_RESERVATION;
   int rc = sdm_log_check_page(l);
-  if (rc == 0) rc = open_state(l->fs, l->dir, SDM_OPEN_WRITE | SDM_OPEN_CREATE, &f);
+  if (rc == 0) rc = sdm_fs_open_in(l->fs, l->dir, SDM_STATE_NAME, SDM_OPEN_WRITE | SDM_OPEN_CREATE, &f);
   if (rc < 0) return rc;
   sdm_state_encode(&s, slot);
   c->clean_end = -1;                       /* a write that fails may have reached the disk all the same */
@@ -96,7 +87,7 @@ static int write_slot(sdm_log *l, int64_t reserved_end, bool clean) {
 int sdm_log_state_sync_first(sdm_log *l) {
   sdm_file *f;
   if (l->control->state_sequence != 1 || atomic_load(&l->control->durable_end) > 0) return 0;
-  int rc = open_state(l->fs, l->dir, SDM_OPEN_WRITE, &f);
+  int rc = sdm_fs_open_in(l->fs, l->dir, SDM_STATE_NAME, SDM_OPEN_WRITE, &f);
   if (rc < 0) return rc == SDM_NOT_FOUND ? 0 : rc;
   rc = l->fs->sync(f);
   l->fs->close(f);
