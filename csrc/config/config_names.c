@@ -52,13 +52,9 @@ static const char *const CLUSTER_ONLY[] = {
     NULL,
 };
 
-static bool is_named(const char *given, const char *name) {
-  return sdm_rule_named(&(sdm_rule){.name = name}, given);
-}
-
 const sdm_synonym *sdm_synonym_find(const char *name) {
   for (const sdm_synonym *s = SYNONYMS; s->name; s++) {
-    if (is_named(name, s->name)) return s;
+    if (sdm_rule_named(name, s->name)) return s;
   }
   return NULL;
 }
@@ -74,13 +70,13 @@ const char *sdm_synonym_nearest(const char *name) {
 }
 
 static bool is_removed_in_kafka_4(const char *name) {
-  return is_named(name, "message.timestamp.difference.max.ms") ||
-         is_named(name, "log.message.timestamp.difference.max.ms");
+  return sdm_rule_named(name, "message.timestamp.difference.max.ms") ||
+         sdm_rule_named(name, "log.message.timestamp.difference.max.ms");
 }
 
 bool sdm_config_is_cluster_only(const char *name) {
   for (const char *const *known = CLUSTER_ONLY; *known; known++) {
-    if (is_named(name, *known)) return true;
+    if (sdm_rule_named(name, *known)) return true;
   }
   return is_removed_in_kafka_4(name);
 }
@@ -91,7 +87,7 @@ const char *sdm_config_advice(const char *name, char buffer[SDM_CONFIG_ADVICE_MA
            "message.timestamp.before.max.ms and message.timestamp.after.max.ms";
   }
   if (sdm_config_is_cluster_only(name)) return "it applies only to a Kafka cluster";
-  if (is_named(name, "num.partitions")) return "set 'partitions' for each topic";
+  if (sdm_rule_named(name, "num.partitions")) return "set 'partitions' for each topic";
   const sdm_synonym *s = sdm_synonym_find(name);
   if (!s) return NULL;
   snprintf(buffer, SDM_CONFIG_ADVICE_MAX,

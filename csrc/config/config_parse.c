@@ -17,8 +17,8 @@
 
 static const double TWO_63 = 9223372036854775808.0;
 
-bool sdm_rule_named(const sdm_rule *r, const char *given) {
-  const char *p = r->name;
+bool sdm_rule_named(const char *given, const char *name) {
+  const char *p = name;
   for (; *p && *given; p++, given++) {
     if (*p != *given && !(*p == '.' && *given == '_')) return false;
   }
@@ -27,7 +27,7 @@ bool sdm_rule_named(const sdm_rule *r, const char *given) {
 
 ptrdiff_t sdm_rule_find(const sdm_rule *rules, size_t count, const char *given) {
   for (size_t i = 0; i < count; i++) {
-    if (sdm_rule_named(&rules[i], given)) return (ptrdiff_t)i;
+    if (sdm_rule_named(given, rules[i].name)) return (ptrdiff_t)i;
   }
   return -1;
 }

@@ -33,7 +33,7 @@ typedef struct sdm_setting_value {
 } sdm_setting_value;
 
 /* Whether `given` names the rule: the same text, with any dot written as an underscore. */
-bool sdm_rule_named(const sdm_rule *r, const char *given);
+bool sdm_rule_named(const char *given, const char *name);
 
 /* Index of the rule of that name, or -1. */
 ptrdiff_t sdm_rule_find(const sdm_rule *rules, size_t count, const char *given);

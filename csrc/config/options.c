@@ -66,7 +66,7 @@ void sdm_options_default(sdm_options *o) {
 
 static ptrdiff_t find(const char *name) {
   for (ptrdiff_t i = 0; i < COUNT; i++) {
-    if (sdm_rule_named(&OPTIONS[i].rule, name)) return i;
+    if (sdm_rule_named(name, OPTIONS[i].rule.name)) return i;
   }
   return -1;
 }
@@ -97,7 +97,7 @@ void sdm_options_configure_remote(const sdm_options *o, const sdm_settings *give
 
 bool sdm_options_has(const char *name) { return find(name) >= 0 || find_text(name); }
 
-bool sdm_options_is(const char *name, const char *dotted) { return sdm_rule_named(&(sdm_rule){.name = dotted}, name); }
+bool sdm_options_is(const char *name, const char *dotted) { return sdm_rule_named(name, dotted); }
 
 int sdm_options_get(const sdm_options *o, const char *name, int64_t *out) {
   ptrdiff_t i = find(name);
