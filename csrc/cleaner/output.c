@@ -11,7 +11,7 @@ static int open_file(sdm_output *o, sdm_file_kind kind, sdm_file **out) {
 int sdm_output_open(sdm_output *o, sdm_log *l, int64_t base_offset, const sdm_log_config *cfg) {
   o->log = l;
   o->base_offset = base_offset;
-  o->written = o->size = o->records = 0;
+  o->written = o->size = 0;
   o->file = NULL;
   sdm_buf_clear(&o->pending);
   sdm_buf_clear(&o->aborted);
@@ -34,7 +34,6 @@ static int write_out(sdm_output *o, size_t size) {
 int sdm_output_added(sdm_output *o, const sdm_batch *b) {
   int rc = o->dry ? 0 : sdm_index_builder_add(&o->indexes, b, o->size);
   o->size += b->size;
-  o->records += b->count;
   if (o->dry) sdm_buf_clear(&o->pending);
   return rc == 0 ? write_out(o, o->pending.size / WRITE_BYTES * WRITE_BYTES) : rc;
 }

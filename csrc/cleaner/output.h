@@ -16,7 +16,6 @@ typedef struct sdm_output {
   sdm_file *file;
   sdm_buf pending;                       /* bytes that belong at `written` */
   int64_t written, size;
-  int64_t records;
   sdm_index_builder indexes;
   sdm_buf aborted;                       /* entries of .txnindex */
   bool dry;                              /* it has no files and only counts */

@@ -58,7 +58,7 @@ static void note_delivery(sdk_append *a, const rd_kafka_message_t *m) {
   a->delivered++;
 }
 
-void sdk_reported(rd_kafka_t *rk, const rd_kafka_message_t *message, void *opaque) {
+static void sdk_reported(rd_kafka_t *rk, const rd_kafka_message_t *message, void *opaque) {
   sdk_append *a = sdk_opaque_of(message);
   (void)opaque;
   a->under_way--;
