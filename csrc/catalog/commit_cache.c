@@ -3,7 +3,6 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "log/read/reader.h"
 
 enum { OFFSET_KEY = 1, FLEXIBLE_VALUE = 4, ATTEMPTS = 5 };
 enum { TOPIC_ID_TAG = 0, PURGE_FLOOR_TAG = 10000, PERMANENT_TAG = 10001, READ_UNDER_TAG = 10003 };

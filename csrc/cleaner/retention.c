@@ -10,7 +10,6 @@
 
 #include <stdlib.h>
 
-#include "base/clock.h"
 #include "base/mem.h"
 #include "cleaner/age.h"
 #include "cleaner/erase.h"

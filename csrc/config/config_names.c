@@ -1,7 +1,6 @@
 #include "config/config_names.h"
 
 #include <stdio.h>
-#include <string.h>
 
 /* Names and precedence follow Kafka's ServerTopicConfigSynonyms, except that
 ** log.flush.scheduler.interval.ms is a store option and no fallback for flush.ms. */

@@ -12,7 +12,6 @@
 #include "journal/writer.h"
 #include "log/journal/parts.h"
 #include "log/reserve.h"
-#include "log/state.h"
 #include "log/write/write.h"
 
 enum { AGAIN = 1, OVERTAKEN, POLL_MS = 10, PATIENCE_MS = 500 };

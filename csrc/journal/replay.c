@@ -1,7 +1,5 @@
 #include "journal/replay.h"
 
-#include <string.h>
-
 #include "base/mem.h"
 #include "catalog/creation_intent.h"
 #include "log/journal/page.h"

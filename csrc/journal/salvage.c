@@ -1,7 +1,5 @@
 #include "journal/salvage.h"
 
-#include <string.h>
-
 #include "base/mem.h"
 #include "journal/replay.h"
 #include "log/journal/page.h"

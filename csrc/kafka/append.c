@@ -3,7 +3,6 @@
 */
 #include "kafka/append.h"
 
-#include <stdio.h>
 #include <string.h>
 
 #include "base/clock.h"

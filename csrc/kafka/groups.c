@@ -1,5 +1,4 @@
 /* Requests about consumer groups. */
-#include <string.h>
 
 #include "kafka/admin.h"
 #include "kafka/request.h"

@@ -1,7 +1,5 @@
 #include "log/remote_segments.h"
 
-#include <string.h>
-
 #include "base/mem.h"
 #include "segment/remote_segment.h"
 

@@ -4,8 +4,6 @@
 */
 #include "log/retired.h"
 
-#include <string.h>
-
 #include "base/clock.h"
 #include "base/mem.h"
 #include "segment/copy.h"

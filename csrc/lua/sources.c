@@ -6,7 +6,6 @@
 **
 ** It also embeds their bytecode, which only the interpreter that compiled it uses. */
 #include <limits.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,7 +1,5 @@
 #include "segment/copy.h"
 
-#include <string.h>
-
 #include "base/bytes.h"
 #include "base/mem.h"
 #include "os/page_cache.h"

@@ -1,6 +1,5 @@
 /* The well-known types that have a JSON form of their own. Their fields are those of
 ** lua/sediment/serde/protobuf_known.lua, never those of a user's schema. */
-#include "serde/json_scan.h"
 #include "serde/logical.h"
 #include "serde/protobuf.h"
 #include "serde/spelling.h"

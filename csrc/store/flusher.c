@@ -1,7 +1,5 @@
 #include "store/flusher.h"
 
-#include <string.h>
-
 #include "base/clock.h"
 #include "base/mem.h"
 #include "journal/journal.h"

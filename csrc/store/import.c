@@ -4,7 +4,6 @@
 */
 #include <string.h>
 
-#include "base/mem.h"
 #include "journal/journal.h"
 #include "catalog/new_partitions.h"
 #include "log/admin/adopt.h"

@@ -2,7 +2,6 @@
 #include "store/open.h"
 
 #include <stdlib.h>
-#include <string.h>
 
 #include "base/mem.h"
 #include "base/remedy.h"

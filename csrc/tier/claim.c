@@ -1,7 +1,5 @@
 #include "tier/claim.h"
 
-#include <string.h>
-
 #include "catalog/defaults.h"
 #include "log/read/reader.h"
 #include "tier/history.h"

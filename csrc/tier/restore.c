@@ -3,7 +3,6 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "cleaner/policy.h"
 #include "format/epochs.h"
 #include "tier/session.h"
 #include "tier/tier.h"

@@ -1,5 +1,3 @@
-#include "base/clock.h"
-#include "base/mem.h"
 #include "catalog/defaults.h"
 #include "log/reserve.h"
 #include "tier/claim.h"

@@ -3,9 +3,6 @@
 ** of. It copies the others into its own directory. */
 #include "tier/takeover.h"
 
-#include <stdio.h>
-#include <string.h>
-
 #include "base/mem.h"
 #include "log/segment_list.h"
 #include "tier/history.h"

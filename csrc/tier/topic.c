@@ -3,7 +3,6 @@
 
 #include "base/mem.h"
 #include "base/xxh.h"
-#include "cleaner/policy.h"
 #include "tier/partition.h"
 #include "tier/sweep.h"
 

@@ -1,6 +1,5 @@
 #include "tier/versioning.h"
 
-#include "base/mem.h"
 #include "remote/remote.h"
 
 #define MARKER SDM_TIER_MARKER ".versioned"

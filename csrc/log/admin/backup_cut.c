@@ -2,7 +2,6 @@
 
 #include "base/mem.h"
 #include "log/read/cut.h"
-#include "log/read/reader.h"
 #include "log/write/write.h"
 #include "segment/copy.h"
 

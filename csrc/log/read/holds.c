@@ -2,7 +2,6 @@
 
 #include "base/clock.h"
 #include "log/read/reader.h"
-#include "segment/remote_segment.h"
 
 static int64_t count_by_reading(sdm_log *l, int64_t from, int64_t to) {
   sdm_reader *reader = NULL;

@@ -1,7 +1,6 @@
 #include "log/write/producer_snapshot.h"
 
 #include <stdlib.h>
-#include <string.h>
 
 #include "base/bytes.h"
 #include "base/crc32c.h"

@@ -4,7 +4,6 @@
 #include "store/topic.h"
 #include "store/table/counter.h"
 #include "store/transaction/transaction.h"
-#include "table/span.h"
 
 enum { ABSENT = -1, DECLINED = -2 };
 enum { LARGE = 1 << 20 }; /* The general path checks larger records against the topic's limit. */

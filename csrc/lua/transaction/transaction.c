@@ -8,7 +8,6 @@
 #include "store/table/sweep.h"
 #include "store/topic.h"
 #include "store/transaction/transaction.h"
-#include "table/span.h"
 
 const char SDML_TRANSACTION[] = "sediment.transaction_buffer";
 

@@ -8,7 +8,6 @@
 #include "cleaner/uncleanable.h"
 #include "config/group_names.h"
 #include "format/deadline.h"
-#include "log/read/reader.h"
 #include "log/reserve.h"
 #include "log/write/write.h"
 #include "store/topic.h"

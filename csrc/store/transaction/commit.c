@@ -1,5 +1,4 @@
 /* Sorts a transaction's records into parts, and checks its reads. */
-#include <string.h>
 
 #include "base/assert.h"
 #include "journal/flush.h"
