@@ -55,6 +55,14 @@ describe("a standby that takes over", function()
     assert.equal("old script, new module", take_over())
   end)
 
+  it("runs no module twice in one Lua state", function()
+    local once = 'assert(not IS_LOADED) IS_LOADED = true return "%s"'
+    commands.write(once:format "old", "age.lua")
+    start_both "--standby"
+    commands.write(once:format "new", "age.lua")
+    assert.equal("old script, new module", take_over())
+  end)
+
   it("moves to the script's new group, and locks that one", function()
     start_both "--standby"
     commands.write(SCRIPT:format("other", "new"))

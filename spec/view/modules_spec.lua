@@ -111,14 +111,19 @@ describe("a module of a script", function()
     assert.equal("2", store:kv("v"):get "a")
   end)
 
-  it("is unloaded for a takeover only if it depends on an edit", function()
-    finally(function() package.loaded.once = nil end)
-    commands.write("return {}", "once.lua")
-    write 'require "once" require "outer"'
-    version()
-    set_factor(2)
-    assert(require("sediment.job.modules").unload_if_edited())
-    assert.same({ {} }, { package.loaded.once, package.loaded.outer, package.loaded.rules })
+  it("counts as its text, if another module extends package.path to find it", function()
+    disk.run(("mkdir '%s/lib' && rm '%s/rules.lua'"):format(directory, directory))
+    local outer, known = 'package.path = %q return (require "rules")', package.path
+    commands.write(outer:format(directory .. "/lib/?.lua"), "outer.lua")
+    write 'local rules = require "outer"'
+    local versions = {}
+    for i = 1, 2 do
+      commands.write("return " .. i, "lib/rules.lua")
+      versions[i] = version()
+      package.path = known
+      unload()
+    end
+    assert.not_equal(versions[1], versions[2])
   end)
 
   it("has one digest on both Luas, also if the host has loaded it first", function()

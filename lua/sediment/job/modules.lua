@@ -9,6 +9,7 @@ local user_file = require "sediment.base.user_file"
 local modules = {}
 
 local package = package -- A host may hide it later.
+local UNCERTAIN = "\0or an earlier text"
 local OF_HOSTS = lua_source.set "sediment resty ngx cjson jit" -- They differ between processes.
 
 -- By name: the text that was last read, and the loaded value that this text describes.
@@ -25,7 +26,7 @@ local function running_text(name)
   local text, path = read(name)
   -- The host may have loaded an earlier text, whose results must not pass for those of this one.
   if value and text and text ~= last and core.changed_ms(path) > lazy.loaded_ms then
-    text = text .. "\0or an earlier text"
+    text = text .. UNCERTAIN
   end
   last_texts[name] = text
   return text
@@ -54,6 +55,8 @@ end
 ---@type fun(texts: table<string, string|false>): string
 function modules.settle(texts)
   local parts = {}
+  -- That code may have extended package.path.
+  for _, name in ipairs(check.sorted_keys(texts)) do modules.add(texts, name) end
   for _, name in ipairs(check.sorted_keys(texts)) do
     values[name] = package.loaded[name]
     if texts[name] then parts[#parts + 1] = { key = name, value = texts[name] } end
@@ -61,22 +64,14 @@ function modules.settle(texts)
   return parts[1] and "+" .. core.digest("", parts) or ""
 end
 
---- Unloads the edited modules, and those that depend on them. Only for the command.
----@return boolean is_edited
-function modules.unload_if_edited()
-  local edited = {}
+--- Whether a module's file no longer has the text that was last read.
+---@return boolean
+function modules.is_edited()
   for name, text in pairs(last_texts) do
-    if (read(name) or text) ~= text then edited[name] = true end
+    local present = read(name)
+    if present and text ~= present and text ~= present .. UNCERTAIN then return true end
   end
-  for _, name in ipairs(check.sorted_keys(last_texts)) do
-    local needed = {}
-    modules.add(needed, name)
-    for other in pairs(edited) do
-      if needed[other] ~= nil then package.loaded[name] = nil end
-    end
-  end
-  for name in pairs(edited) do last_texts[name] = read(name) end
-  return next(edited) ~= nil
+  return false
 end
 
 return modules
