@@ -1,5 +1,6 @@
 -- Writes a job whose edit has failed, and its script, for failed_edit_spec.lua. The edit has moved
 -- a1 and a2 to new groups, and fails on b. The deletion of a2 is on its way to `sizes`.
+-- A second job has begun a correct edit, and the change of its group waits for the new values.
 --     lua write_failed_edit.lua DIRECTORY
 local Output = require "sediment.job.output"
 
@@ -42,5 +43,27 @@ function Output.transact(...)
 end
 assert(players:delete "a2")
 assert(select(2, job:wait()) == "interrupted")
+job:close()
+
+local COLLECT = [[
+return { group = "notes", views = { all = { from = "notes",
+  collect = function(_, view) view:emit("all", %s) end,
+  reduce = function(list) return #list * list[#list]%s end,
+} } }]]
+
+Output.transact = transact
+local notes = assert(store:kv "notes")
+for i = 1, 600 do assert(notes:put(i, "")) end
+write("notes.lua", COLLECT:format("1", ""))
+job = assert(store:job(arg[1] .. "/notes.lua"))
+assert(job:wait() and job:close() and notes:delete(1))
+write("notes.lua", COLLECT:format("{ n = 2 }", ".n"))
+function Output.transact(...)
+  transact(...)
+  if store:kv "all.memo":get "hall" then error("interrupted", 0) end
+end
+require("sediment.job.output.size_limits").TABLE_JOB = 2000
+job = assert(store:job(arg[1] .. "/notes.lua"))
+assert(select(2, job:wait()):find "^interrupted")
 job:close()
 assert(store:close())

@@ -118,6 +118,36 @@ describe("a failed edit", function()
     end)
   end
 
+  it("keeps a row that is written again with its members in another order", function()
+    assert(store:kv "players":put("a", '{"team":"RED","points":1}'))
+    build({ v = map("players", team_of) }, 1)
+    assert(store:kv "players":put("a", '{"points":1,"team":"RED"}'))
+    fails { v = map("players", error) }
+    assert.equal("a b c", keys "v")
+  end)
+
+  it("is also one that fails on the readers of a waiting update", function()
+    local function views(member)
+      local function size(p, view) return p.points or view:get("clubs", p.team)[member] + 0 end
+      return { v = map("players", size, "clubs") }
+    end
+    put("clubs", { BLUE = { n = 1 } })
+    build(views "n", 1)
+    put("clubs", { BLUE = { n = 2 } })
+    for _ = 1, 2 do fails(views "size") end
+    assert.equal("a c", keys "v")
+    put("clubs", { BLUE = { size = 2 } })
+    assert.same({ true, "a b c" }, { build(views "size", 2).complete, keys "v" })
+  end)
+
+  it("keeps a view that an earlier failed edit has added", function()
+    build({ v = map("players", same) }, 1)
+    fails { u = map("players", same), v = map("players", error) }
+    local views = { u = map("players", error), v = map("players", same) }
+    fixture.fails("script", "view u", fixture.script(views, 3))
+    assert.equal("a b c", keys "u")
+  end)
+
   for _, from in ipairs { "committed", "earliest" } do
     it("passes on the deletions that a start from " .. from .. " has skipped", function()
       local views = { t = map("players", same), u = map("t", same) }
@@ -274,6 +304,14 @@ describe("a function that needs its host", function()
     assert.matches("would empty", message)
     _, message = repair({ u = map("rows", tostring), v = map("u", hosted) }, 3)
     assert.matches("would remove", message)
+    assert.same({ a = 1, b = 2 }, rows "v")
+  end)
+
+  it("empties no view when a failed edit is undone", function()
+    build(VIEWS["a map"], 1)
+    fails { v = map("rows", error) }
+    has_host = false
+    fixture.fails("script", "would empty", fixture.script(VIEWS["a map"], 1))
     assert.same({ a = 1, b = 2 }, rows "v")
   end)
 

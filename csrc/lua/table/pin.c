@@ -200,13 +200,16 @@ static int pin_next(lua_State *L) {
   return 1;
 }
 
-/* pin:find(key) -> the file's present entry, as push_entry | nil */
+/* pin:find(key [, steps]) -> the file's present entry, or an earlier one, as push_entry | nil */
 static int pin_find(lua_State *L) {
   size_t size;
   const char *key = luaL_checklstring(L, 2, &size);
   pin *p = check_pin(L);
   sdm_table_entry e;
   int rc = sdm_table_lookup(p->file, key, size, &e);
+  for (lua_Integer steps = lua_tointeger(L, 3); rc == 1 && steps > 0; steps--) {
+    rc = e.previous != SDM_TABLE_NONE && sdm_table_entry_at(p->file, e.previous, &e) == 0;
+  }
   return rc == 1 ? push_entry(L, p, &e) : rc == 0 ? 0 : sdml_false(L);
 }
 
@@ -226,30 +229,8 @@ static int pin_entry(lua_State *L) {
   return 5;
 }
 
-/* map:is_unchanged(key, offsets by partition) -> whether the file shows that the key's last record,
-** and up to 1,000 from that offset on, have only repeated its value */
-static int map_is_unchanged(lua_State *L) {
-  size_t size;
-  const char *key = luaL_checklstring(L, 2, &size);
-  luaL_checktype(L, 3, LUA_TTABLE);
-  sdm_table_file *f = sdm_table_view(sdml_map_check(L, 1)->table);
-  sdm_table_entry last;
-  if (!f || sdm_table_lookup(f, key, size, &last) != 1 || last.value_size < 0) return 0;
-  lua_rawgeti(L, 3, (int)last.partition);
-  sdm_table_entry e = last;
-  int versions_left = 1000; /* Each reader of a key asks, so the work must be bounded. */
-  do {
-    if (e.previous == SDM_TABLE_NONE || sdm_table_entry_at(f, e.previous, &e) != 0) return 0;
-    if (e.partition != last.partition || e.value_size != last.value_size) return 0;
-    if (memcmp(e.value, last.value, (size_t)e.value_size) != 0) return 0;
-  } while (e.offset >= lua_tointeger(L, -1) && --versions_left > 0);
-  lua_pushboolean(L, true);
-  return 1;
-}
-
 void sdml_open_pin(lua_State *L) {
-  static const luaL_Reg of_map[] = {
-      {"pin", map_pin}, {"is_unchanged", map_is_unchanged}, {NULL, NULL}};
+  static const luaL_Reg of_map[] = {{"pin", map_pin}, {NULL, NULL}};
   static const luaL_Reg methods[] = {{"again", pin_again},         {"compare", pin_compare},
                                      {"partition", pin_partition}, {"next", pin_next},
                                      {"find", pin_find},           {"close", pin_close},

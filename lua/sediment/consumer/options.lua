@@ -43,7 +43,7 @@ function consumer_options.take(options)
     check.refuse("consumer", 1, "on_corrupt: \"fail\", \"skip\" or a function expected, got " .. check.shown(on_corrupt), 2)
   end
   local topics = check_topics(options.topics)
-  local problem = records.problem(options, topics)
+  problem = records.problem(options, topics)
   if problem then check.refuse("consumer", 1, problem, 2) end
   return {
     key_format = options.key_format, format = options.format,

@@ -48,7 +48,7 @@ function edits.must_keep(view, name, failure, is_loss)
     failures.set(view, name, nil)
     return is_loss and edits.postpones_removal(view)
   end
-  local is_blamed = is_loss and view.old_kind ~= nil
+  local is_blamed = is_loss or view.old_kind and view.memo:get(memo.BLAMED .. name) ~= nil
     or view.is_replacement == true and not has_failed_before(view, name)
   failures.set(view, name, failure, is_blamed)
   if is_blamed then states.repeat_pass(view) end
@@ -118,6 +118,17 @@ function edits.defers_row(view, new, readers)
   add_memo_key(view, memo.DEFERRED, view.call.id)
   scans.add(view, memo.DEFERRED)
   return true
+end
+
+--- Notes a change that removes results by failing. Returns whether that is blamed on the edit (2).
+---@type fun(view: sediment.view, old: string, readers?: string): any
+function edits.blames_change(view, old, readers)
+  if not (view.is_edited and view.call.failure) then return false end
+  local id, name, key = view.call.id, memo.parse_readers(readers or "")
+  local is_loss = next(memo.result_keys(old)) or view.has_row_keys and view.out:get(id)
+  if is_loss then view.memo:set(memo.NEW_FAILURE, memo.LOST) end
+  if not (view.with[name] and view.with[name]:read(key)) then return false end
+  return is_loss and states.is_before_pass(view) or view.memo:get(memo.BLAMED .. "row/" .. id)
 end
 
 --- Saves for the views that read this one that a change has reached one of its keys (4).

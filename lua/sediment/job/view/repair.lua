@@ -4,11 +4,10 @@ local calls = require "sediment.job.view.call"
 local errors = require "sediment.base.errors"
 local groups = require "sediment.job.view.groups"
 local memo = require "sediment.job.view.memo"
-local start = require "sediment.job.view.start"
 
 local repair = {}
 
-local WOULD_EMPTY = "%s\n  in view %s\n  no row has a result, so --from earliest would empty " ..
+local WOULD_EMPTY = "%s\n  in view %s\n  no row has a result, so this start would empty " ..
   "a view; nothing was changed"
 
 -- Returns a failure if all rows fail, or if one newly fails and none has a result.
@@ -42,7 +41,8 @@ end
 local function has_present_inputs(view)
   for _, input in ipairs(view.upstream) do
     local was_visited = not input.phases or input.kind == "map" and input.blamed > 0
-    if not (was_visited and start.has_present_script(input)) then return false end
+    local is_present = was_visited and input.memo:get(memo.VERSION) and not view.job.has_new_script
+    if not is_present then return false end
   end
   return true
 end

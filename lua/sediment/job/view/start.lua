@@ -102,11 +102,6 @@ end
 -- Returns the script, the logs and the group of the view's last rebuild.
 local function version_in(tbl) return (tbl:get(memo.VERSION) or ""):match "^(%S+) (%S+) (.*)$" end
 
---- Whether this script has begun the view's last rebuild.
----@param view sediment.view
----@return boolean
-function start.has_present_script(view) return version_in(view.memo) == view.job.plan.code end
-
 local function reject_foreign_keys(view)
   local id = view.memo:get(memo.TOPIC)
   local is_foreign = id ~= partitions.topic_id(view.out.target.topic) and view.out.real:ceiling ""
@@ -117,6 +112,7 @@ end
 local function doubt_of(job, view)
   local run, code, logs, group = job.run, version_in(view.memo)
   if not code then return ("view '%s' has not been built"):format(view.name) end
+  if code ~= job.plan.code then job.has_new_script = true end
   if group ~= run.options.group then
     run.notify(TAKEN:format(check.shown(group), view.name), "warning")
     return "another group has built the views"

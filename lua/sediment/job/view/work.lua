@@ -33,9 +33,7 @@ local function take_slice(job)
   local scan, view, prefix = scans.first_by(job.views, "turn")
   job.turns = job.turns + 1
   schedule.note_change(run)
-  -- An edit that joins a new input would lose its rows while that is loaded. Only an event loop can
-  -- wait for that, because a plain program may have to run the mirror itself.
-  local may_rebuild = job.busy_view and not (job.awaits_mirror and job.is_edited and run.host.pace)
+  local may_rebuild = job.busy_view and not loading.holds_rebuild(job, job.busy_view)
   job.is_waiting = not (may_rebuild or scan)
   if may_rebuild and (not scan or job.turns % 2 == 1) then return rebuild_slice(job) end
   if not scan then return end
@@ -55,7 +53,7 @@ end
 local function needs_rounds(job)
   if job.busy_view then return false end
   if job.is_building and not job.failure then return true end
-  return job.is_loading and not job.awaits_mirror or not job.run.options.follow
+  return job.is_loading and not job.unloaded or not job.run.options.follow
 end
 
 -- An extra round reads what the last view has written, so that a single run leaves no lag.
@@ -75,7 +73,7 @@ local function conclude(job)
   schedule.commit(run)
   job.rounds, job.failure = nil, not job.busy_view and failures.explain(job) or nil
   run.unsaved = job.failure ~= nil or job.is_loading
-  job.is_loading = job.awaits_mirror
+  job.is_loading = job.unloaded ~= nil
   schedule.commit(run)
   if not job.failure or run.host.outlives_failed_edit then return end
   job:sync()

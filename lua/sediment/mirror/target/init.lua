@@ -31,7 +31,7 @@ local GROWN = "added partitions to the shared topic '%s', which had %d and now h
 ---@field opened_count integer of partitions, when the session began
 ---@field topics table<string, any> by name
 ---@field config table
----@field tbl? sediment.table of a local topic, once it has been needed; the session closes it
+---@field tbl? table of a local topic, once it has been needed; the session closes it
 ---@field notify sediment.notify
 ---@field copied table<integer, number> where a copy of the source ends in each partition
 ---@field progress_topic sediment.mirror.target.progress_topic
@@ -240,7 +240,7 @@ end
 function Target:table()
   self.tbl = self.tbl or must(self.store:table(self.name, { shared = true }))
   must(self.tbl:update())
-  return self.tbl --[[@as sediment.table]]
+  return self.tbl
 end
 
 --- Returns the offset of the first record for which `f` returns true.
