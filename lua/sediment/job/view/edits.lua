@@ -30,9 +30,7 @@ end
 ---@return boolean
 function edits.postpones_removal(view)
   if not view.is_edited then return false end
-  local is_last_pass = view.memo:get(memo.TRIED) == view.job.plan.code
-    and not (states.repeats_pass(view) or failures.find_failed_edit(view))
-  if is_last_pass then return false end
+  if not (states.repeats_pass(view) or failures.find_failed_edit(view)) then return false end
   states.repeat_pass(view)
   return true
 end
@@ -78,6 +76,8 @@ function edits.keeps_row(view, old, new)
     local is_loss = lost ~= "" or view.has_row_keys and not call.value and view.out:get(id) ~= nil
     -- A group is kept when it is published. Its old members could make `reduce` fail for good.
     if view.has_groups and not call.failure then is_loss = false end
+    local is_left_out = is_loss and not (call.value or next(call.entries))
+    if is_left_out and not states.has_tried_rows(view) then states.repeat_pass(view) end
     if edits.must_keep(view, "row/" .. id, call.failure, is_loss) then
       -- The correction of a row that only the new function reads must retry this row.
       for prefix in pairs(call.failure and call.kept or {}) do add_memo_key(view, prefix, id) end

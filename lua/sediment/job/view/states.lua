@@ -45,12 +45,15 @@ states.OF_REPAIR = {
 ---@return boolean
 function states.is_before_pass(view) return view.phases == FULL and not view.after end
 
+---@type fun(view: sediment.view): boolean
+function states.has_tried_rows(view) return view.memo:get(memo.TRIED) == view.job.plan.code end
+
 --- Whether a group can have values of the old script, which the present pass is about to replace.
 ---@param view sediment.view
 ---@return any
 function states.has_mixed_groups(view)
   if not (view.is_edited and view.state.is_busy) then return false end
-  return view.memo:get(memo.TRIED) ~= view.job.plan.code or view.phases:find "^deleted"
+  return not states.has_tried_rows(view) or view.phases:find "^deleted"
 end
 
 ---@param view sediment.view
