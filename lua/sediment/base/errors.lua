@@ -38,6 +38,10 @@ function errors.must(result, message, code)
   return result
 end
 
+--- The same for all of its results.
+---@type fun(...): ...
+function errors.must_all(...) return errors.must(...), select(2, ...) end
+
 ---@param ok boolean
 ---@return any ...
 local function to_results(ok, ...)

@@ -68,8 +68,7 @@ end
 
 local function open_framed(self, bytes)
   if not self.schemas then text.reject "the record needs a schema registry" end
-  local codec, at, code = self.schemas:codec(bytes)
-  must(codec, at, code)
+  local codec, at = errors.must_all(self.schemas:codec(bytes))
   return must(codec:connect_json(bytes, at)), self:compile(codec.connect_schema) or UNTYPED
 end
 

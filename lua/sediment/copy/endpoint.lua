@@ -115,8 +115,7 @@ end
 
 function Stored:purge_floor(p)
   if self.is_cluster then return nil end
-  local start, message, floor = core.bounds(self.topic, p)
-  must(start, message, floor)
+  local _, _, floor = errors.must_all(core.bounds(self.topic, p))
   return floor
 end
 

@@ -89,8 +89,7 @@ function described.registry(part, store, topic)
   local reader = Reader.new { schemas = schemas, allows_null = true }
   local function decoder(method)
     return function(bytes)
-      local codec, at, code = schemas:codec(bytes)
-      must(codec, at, code)
+      local codec, at = errors.must_all(schemas:codec(bytes))
       return must(assert(codec)[method](codec, bytes, at))
     end
   end

@@ -34,8 +34,7 @@ end
 function groups.describe(store, name)
   check_name("group", name)
   if #name > NAME_MOST then return not_found(name) end
-  local members, commits, dead, assigned = core.group(store, name)
-  must(members, commits, dead)
+  local members, commits, dead, assigned = errors.must_all(core.group(store, name))
   local offsets = {}
   for _, c in ipairs(commits) do
     local topic, p, offset, metadata = c[1], c[2], c[3], c[4]

@@ -231,8 +231,7 @@ function topics.wait(topic, offset, timeout_ms, p)
   local store = core.store_of(topic)
   local until_ms = timeout_ms and core.monotonic_ms() + timeout_ms
   while true do
-    local start, log_end, code = core.bounds(topic, p)
-    must(start, log_end, code)
+    local _, log_end = errors.must_all(core.bounds(topic, p))
     if log_end > offset then return log_end end
     local left = until_ms and until_ms - core.monotonic_ms() or LOOK_MS
     if left <= 0 then return nil end
@@ -245,8 +244,7 @@ end
 local function stats_of(topic)
   local partitions = {}
   for p = 0, must(topic:partitions()) - 1 do
-    local start, log_end, what = core.bounds(topic, p)
-    must(start, log_end, what)
+    local start, log_end = errors.must_all(core.bounds(topic, p))
     partitions[p] = { log_start_offset = start, log_end_offset = log_end }
   end
   return { partitions = partitions }

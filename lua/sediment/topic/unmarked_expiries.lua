@@ -20,11 +20,7 @@ local LEAST_STALE = 10000 -- entries, before an index is worth building again
 
 -- Returns the offset from which maintenance has marked its tombstones, and whether a mirror or a
 -- copy may deliver unmarked ones after it.
-local function marks_of(topic, p)
-  local marked_from, receives_unmarked, code = core.expiry_marks(topic, p)
-  must(marked_from, receives_unmarked, code)
-  return marked_from, receives_unmarked
-end
+local function marks_of(topic, p) return errors.must_all(core.expiry_marks(topic, p)) end
 
 --- Whether a partition of a local topic may have one at an offset or after it.
 ---@param topic any
@@ -200,8 +196,7 @@ end
 function Index:is_doubtful(p, tombstone)
   local offset = tombstone.offset
   if offset < (self.first_gaps[p] or math.huge) then return false end
-  local start, log_end, code, cleaned_end = core.bounds(self.topic, p)
-  must(start, log_end, code)
+  local _, _, _, cleaned_end = errors.must_all(core.bounds(self.topic, p))
   return offset < cleaned_end
 end
 

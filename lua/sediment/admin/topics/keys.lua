@@ -74,8 +74,7 @@ end
 function keys.purge_floors(topic)
   local floors = {}
   for p = 0, check.is_local(topic) and must(topic:partitions()) - 1 or -1 do
-    local start, message, floor = core.bounds(topic, p)
-    must(start, message, floor)
+    local _, _, floor = errors.must_all(core.bounds(topic, p))
     floors[p] = floor
   end
   return floors

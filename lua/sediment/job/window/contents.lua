@@ -100,8 +100,7 @@ local function headers_of_header(self)
   local _, offset, _, p = self.table.view:find "t"
   if not offset then return nil end
   if offset ~= self.fetched_offset then
-    local text, headers, code = lookahead.fetch(self.table.real, "t", p, offset)
-    errors.must(text, headers, code)
+    local text, headers = errors.must_all(lookahead.fetch(self.table.real, "t", p, offset))
     self.fetched_offset, self.fetched = offset, text and headers or nil
   end
   return self.fetched

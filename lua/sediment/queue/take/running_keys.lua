@@ -33,8 +33,7 @@ local function scan(state, offset, cleaned)
 end
 
 local function update(state)
-  local start, log_end, code, cleaned = core.bounds(state.table.topic, 0)
-  errors.must(start, log_end, code)
+  local start, log_end, _, cleaned = errors.must_all(core.bounds(state.table.topic, 0))
   if not can_follow(state.leases, start, log_end, cleaned) then scan(state, log_end, cleaned) end
   local leases = state.leases --[[@as sediment.queue.leases]]
   local reader, index = leases.reader, 0
