@@ -12,52 +12,43 @@ static void empty(sdk_spent *batch) {
 
 static void *run(void *argument) {
   sdk_reclaimer *r = argument;
-  sdm_mutex_lock(&r->lock);
-  while (r->queue || !r->stopping) {
+  sdm_mutex_lock(&r->worker.lock);
+  while (r->queue || !r->worker.stop) {
     sdk_spent *batch = r->queue;
     if (!batch) {
-      sdm_cond_wait(&r->changed, &r->lock, INT32_MAX);
+      sdm_cond_wait(&r->worker.wake, &r->worker.lock, INT32_MAX);
       continue;
     }
     r->queue = batch->next;
     r->queued_bytes -= batch->bytes;
-    sdm_mutex_unlock(&r->lock);
+    sdm_mutex_unlock(&r->worker.lock);
     empty(batch);
     sdm_free(batch);
-    sdm_mutex_lock(&r->lock);
+    sdm_mutex_lock(&r->worker.lock);
   }
-  sdm_mutex_unlock(&r->lock);
+  sdm_mutex_unlock(&r->worker.lock);
   return NULL;
-}
-
-static bool start(sdk_reclaimer *r) {
-  if (sdm_cond_init(&r->changed) < 0) return false;
-  sdm_mutex_init(&r->lock);
-  r->started = sdm_thread_start(&r->thread, run, r) == 0;
-  if (r->started) return true;
-  sdm_mutex_destroy(&r->lock);
-  sdm_cond_destroy(&r->changed);
-  return false;
 }
 
 /* Fails if there is no memory or no thread, or if the thread lags too far behind. */
 static bool hand_over(sdk_reclaimer *r) {
-  sdk_spent *batch = r->started || start(r) ? sdm_malloc(sizeof *batch) : NULL;
+  if (!r->started) r->started = sdm_worker_start(&r->worker, run, r) == 0;
+  sdk_spent *batch = r->started ? sdm_malloc(sizeof *batch) : NULL;
   if (!batch) return false;
   *batch = r->filling;
-  sdm_mutex_lock(&r->lock);
+  sdm_mutex_lock(&r->worker.lock);
   bool fits = r->queued_bytes + batch->bytes <= QUEUED_BYTES_MAX;
   if (fits) {
     batch->next = r->queue;
     r->queue = batch;
     r->queued_bytes += batch->bytes;
   }
-  sdm_mutex_unlock(&r->lock);
+  sdm_mutex_unlock(&r->worker.lock);
   if (!fits) {
     sdm_free(batch);
     return false;
   }
-  sdm_cond_broadcast(&r->changed);
+  sdm_cond_broadcast(&r->worker.wake);
   r->filling.count = r->filling.bytes = 0;
   return true;
 }
@@ -73,13 +64,6 @@ void sdk_reclaimer_flush(sdk_reclaimer *r) { empty(&r->filling); }
 
 void sdk_reclaimer_reset(sdk_reclaimer *r) {
   empty(&r->filling);
-  if (!r->started) return;
-  sdm_mutex_lock(&r->lock);
-  r->stopping = true;
-  sdm_cond_broadcast(&r->changed);
-  sdm_mutex_unlock(&r->lock);
-  sdm_thread_join(&r->thread);
-  sdm_mutex_destroy(&r->lock);
-  sdm_cond_destroy(&r->changed);
-  r->started = r->stopping = false;
+  if (r->started) sdm_worker_stop(&r->worker);
+  r->started = false;
 }

@@ -20,12 +20,9 @@ typedef struct sdk_spent {
 typedef struct sdk_reclaimer {
   sdk_spent filling;
   bool started;
-  sdm_thread thread;
-  sdm_mutex lock; /* protects the fields below */
-  sdm_cond changed;
+  sdm_worker worker; /* Its lock protects the fields below. */
   sdk_spent *queue;
   size_t queued_bytes;
-  bool stopping;
 } sdk_reclaimer;
 
 /* Takes over the message. */

@@ -86,6 +86,31 @@ void sdm_thread_join_within(sdm_thread *t, int64_t timeout_ms) {
   if (pthread_timedjoin_np(t->t, NULL, &until) != 0) pthread_detach(t->t);
 }
 
+int sdm_worker_start(sdm_worker *w, void *(*run)(void *), void *argument) {
+  *w = (sdm_worker){.lock = SDM_MUTEX_INIT};
+  int rc = sdm_cond_init(&w->wake);
+  if (rc == 0 && (rc = sdm_thread_start(&w->thread, run, argument)) < 0) sdm_cond_destroy(&w->wake);
+  return rc;
+}
+
+bool sdm_worker_pause(sdm_worker *w, int64_t ms) {
+  sdm_mutex_lock(&w->lock);
+  if (!w->stop && ms > 0) sdm_cond_wait(&w->wake, &w->lock, ms);
+  bool stop = w->stop;
+  sdm_mutex_unlock(&w->lock);
+  return !stop;
+}
+
+void sdm_worker_stop(sdm_worker *w) {
+  sdm_mutex_lock(&w->lock);
+  w->stop = true;
+  sdm_cond_broadcast(&w->wake);
+  sdm_mutex_unlock(&w->lock);
+  sdm_thread_join(&w->thread);
+  sdm_cond_destroy(&w->wake);
+  sdm_mutex_destroy(&w->lock);
+}
+
 void sdm_sleep(double seconds) {
   time_t whole = (time_t)seconds;
   nanosleep(&(struct timespec){.tv_sec = whole, .tv_nsec = (long)((seconds - (double)whole) * 1e9)}, NULL);

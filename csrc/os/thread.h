@@ -34,6 +34,18 @@ void sdm_thread_join(sdm_thread *t);
 void sdm_thread_join_within(sdm_thread *t, int64_t timeout_ms);          /* one that has not ended by then is left to itself */
 void sdm_sleep(double seconds);
 
+/* A thread that runs until it is stopped. Its lock exists only between start and stop. */
+typedef struct sdm_worker {
+  sdm_thread thread;
+  sdm_mutex lock;
+  sdm_cond wake;
+  bool stop; /* guarded by lock */
+} sdm_worker;
+
+int sdm_worker_start(sdm_worker *w, void *(*run)(void *), void *argument);
+bool sdm_worker_pause(sdm_worker *w, int64_t ms); /* false if the thread must end */
+void sdm_worker_stop(sdm_worker *w);              /* waits until it has ended */
+
 /* Waiting for a word in shared memory to change from `seen`; returns at a wake-up, after the timeout (negative: none), or for no reason. false: a signal handler
 ** ran meanwhile. */
 bool sdm_futex_wait(uint32_t *word, uint32_t seen, int64_t timeout_ms);

@@ -26,10 +26,7 @@ enum { TICK_MAX_MS = 500, TICK_MIN_MS = 10, RELEASE_MS = 10000, FULL_DISK_MS = 1
 
 struct sdm_background {
   sdm_store *store;
-  sdm_thread thread;
-  sdm_mutex lock;
-  sdm_cond wake;
-  bool stop;                               /* guarded by lock */
+  sdm_worker worker;
   sdm_election election;
   sdm_tier_thread *tier;
   sdm_sweeper sweeper;
@@ -39,12 +36,7 @@ struct sdm_background {
   int64_t next_retention, next_cleaning, next_checkpoint, next_flush, next_release, next_space, next_upload;   /* by the monotonic clock */
 };
 
-static bool stopping(sdm_background *b) {
-  sdm_mutex_lock(&b->lock);
-  bool stop = b->stop;
-  sdm_mutex_unlock(&b->lock);
-  return stop;
-}
+static bool stopping(sdm_background *b) { return !sdm_worker_pause(&b->worker, 0); }
 
 static bool due(int64_t *next, int64_t interval_ms) {
   int64_t now = sdm_monotonic_ms();
@@ -198,15 +190,11 @@ static void run_tier(sdm_background *b) {
 
 static void *run(void *argument) {
   sdm_background *b = argument;
-  for (;;) {
-    sdm_mutex_lock(&b->lock);
-    if (!b->stop) sdm_cond_wait(&b->wake, &b->lock, b->is_sweeping ? 1 : tick_of(b->store));
-    bool stop = b->stop;
-    sdm_mutex_unlock(&b->lock);
-    if (stop) return NULL;
+  while (sdm_worker_pause(&b->worker, b->is_sweeping ? 1 : tick_of(b->store))) {
     work(b);
     run_tier(b);
   }
+  return NULL;
 }
 
 int sdm_background_start(sdm_store *s) {
@@ -216,15 +204,10 @@ int sdm_background_start(sdm_store *s) {
   b->started_ms = sdm_monotonic_ms();
   b->next_space = b->started_ms + FULL_DISK_MS;
   b->next_release = b->started_ms + RELEASE_MS;
-  sdm_mutex_init(&b->lock);
-  int rc = sdm_cond_init(&b->wake);
-  if (rc == 0 && (rc = sdm_thread_start(&b->thread, run, b)) < 0) {
-    sdm_cond_destroy(&b->wake);
+  int rc = sdm_worker_start(&b->worker, run, b);
+  if (rc < 0) {
     sdm_fail_within(rc, "cannot run background work for %s (open it with background = false, and "
                         "call maintain regularly or let another process do so): ", s->env.root);
-  }
-  if (rc < 0) {
-    sdm_mutex_destroy(&b->lock);
     sdm_free(b);
     return rc;
   }
@@ -237,17 +220,11 @@ void sdm_background_stop(sdm_store *s) {
   sdm_background *b = s->background;
   if (!b) return;
   atomic_store(&s->env.stopping, true);    /* a cleaning gives up between two batches */
-  sdm_mutex_lock(&b->lock);
-  b->stop = true;
-  sdm_cond_broadcast(&b->wake);
-  sdm_mutex_unlock(&b->lock);
-  sdm_thread_join(&b->thread);
+  sdm_worker_stop(&b->worker);
   sdm_sweeper_clear(&b->sweeper);
   sdm_tier_thread_stop(b->tier);
   if (b->cleaners) sdm_cleaners_end(b->cleaners);
   sdm_deferred_stop(&s->env);
-  sdm_cond_destroy(&b->wake);
-  sdm_mutex_destroy(&b->lock);
   sdm_free(b);
   s->background = NULL;
 }

@@ -9,10 +9,7 @@ enum { POLL_MS = 250 };
 
 struct sdm_tier_thread {
   sdm_store *store;
-  sdm_thread thread;
-  sdm_mutex lock;
-  sdm_cond wake;
-  bool stop;
+  sdm_worker worker;
 };
 
 /* Changes with each roll, deletion or change of configs. */
@@ -27,19 +24,11 @@ static uint64_t activity(sdm_store *s) {
   return sum;
 }
 
-static bool pause_for(sdm_tier_thread *t, int64_t ms) {
-  sdm_mutex_lock(&t->lock);
-  if (!t->stop && ms > 0) sdm_cond_wait(&t->wake, &t->lock, ms);
-  bool stop = t->stop;
-  sdm_mutex_unlock(&t->lock);
-  return !stop;
-}
-
 static void *run(void *argument) {
   sdm_tier_thread *t = argument;
   sdm_store *s = t->store;
   uint64_t seen = 0;
-  for (int64_t pause_ms = 0, due_ms = 0; pause_for(t, pause_ms);) {
+  for (int64_t pause_ms = 0, due_ms = 0; sdm_worker_pause(&t->worker, pause_ms);) {
     sdm_options o = sdm_store_copy_options(s);
     int64_t interval = sdm_min(o.remote_task_interval_ms, o.retention_check_interval_ms);
     uint64_t current = activity(s);
@@ -61,24 +50,14 @@ void sdm_tier_thread_start(sdm_store *s, sdm_tier_thread **thread) {
   sdm_tier_thread *t = *thread || !sdm_store_has_tier(s) ? NULL : sdm_calloc(1, sizeof *t);
   if (!t) return;
   t->store = s;
-  t->lock = (sdm_mutex)SDM_MUTEX_INIT;
-  if (sdm_cond_init(&t->wake) == 0) {
-    if (sdm_thread_start(&t->thread, run, t) == 0) {
-      *thread = t;
-      return;
-    }
-    sdm_cond_destroy(&t->wake);
-  }
-  sdm_free(t);
+  if (sdm_worker_start(&t->worker, run, t) == 0)
+    *thread = t;
+  else
+    sdm_free(t);
 }
 
 void sdm_tier_thread_stop(sdm_tier_thread *thread) {
   if (!thread) return;
-  sdm_mutex_lock(&thread->lock);
-  thread->stop = true;
-  sdm_cond_broadcast(&thread->wake);
-  sdm_mutex_unlock(&thread->lock);
-  sdm_thread_join(&thread->thread);
-  sdm_cond_destroy(&thread->wake);
+  sdm_worker_stop(&thread->worker);
   sdm_free(thread);
 }
