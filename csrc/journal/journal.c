@@ -38,10 +38,6 @@ static int remove_files(sdm_store *s) {
   return rc;
 }
 
-static bool has_file(const sdm_store *s, const char *name) {
-  return sdm_fs_info_in(s->env.fs, s->env.root, name, &(sdm_file_info){0}) == 0;
-}
-
 static int replay(sdm_store *s, sdm_buf *file) {
   sdm_replay r = {0};
   int rc = sdm_journal_salvage(s, file);
@@ -84,7 +80,7 @@ static int replay_file(sdm_store *s) {
 int sdm_journal_open(sdm_store *s, bool is_first) {
   s->env.flush_enlisted = sdm_journal_flush_log;
   if (!s->topics.has_journal) return 0;
-  bool is_obsolete = is_first && has_file(s, SDM_CLEAN_SHUTDOWN_NAME);
+  bool is_obsolete = is_first && sdm_fs_has(s->env.fs, s->env.root, SDM_CLEAN_SHUTDOWN_NAME) == 1;
   int rc =
       is_obsolete || (is_first && s->rebooted) ? SDM_NOT_FOUND : sdm_journal_map(&s->env, false);
   if (rc != SDM_NOT_FOUND) return rc;

@@ -119,9 +119,8 @@ static int attach(sdm_log *l, const root_header *root, int tries) {
 
 int sdm_attach_current_page(sdm_log *l, int tries) {
   root_header header;
-  char *root = sdm_strdup(l->dir);
+  char *root = sdm_log_root(l);
   if (!root) return sdm_no_memory();
-  *strrchr(root, '/') = 0; /* The path is absolute. */
   bool current = root_is_current(l, root, &header);
   sdm_free(root);
   return current ? attach(l, &header, tries) : 0;

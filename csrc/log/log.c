@@ -2,6 +2,7 @@
 #include "log/log.h"
 
 #include <stdio.h>
+#include <string.h>
 
 #include "base/mem.h"
 #include "log/transactions.h"
@@ -52,6 +53,12 @@ int sdm_log_in_place(const sdm_log *l) {
   sdm_file_info there;
   int rc = sdm_fs_info_in(l->fs, l->dir, SDM_CONTROL_NAME, &there);
   return rc == 0 ? there.inode == l->control_inode : rc == SDM_NOT_FOUND ? 0 : rc;
+}
+
+char *sdm_log_root(const sdm_log *l) {
+  char *root = sdm_strdup(l->dir);
+  if (root) *strrchr(root, '/') = 0; /* The path is absolute. */
+  return root;
 }
 
 void sdm_log_set_config(sdm_log *l, const sdm_log_config *cfg) {

@@ -166,6 +166,7 @@ int sdm_log_await_swap_locked(sdm_log *l); /* the same for a caller that holds c
 int sdm_log_topic_deleted(const sdm_log *l);           /* SDM_UNKNOWN_TOPIC, with its message */
 int sdm_log_out_of_range(sdm_log *l, int64_t offset, int64_t end);     /* SDM_OFFSET_OUT_OF_RANGE, with both bounds */
 int sdm_log_in_place(const sdm_log *l);                /* 1: the page that is mapped is the one in the partition's folder; 0: it is not */
+char *sdm_log_root(const sdm_log *l);      /* the parent of its directory; a fresh string or NULL */
 bool sdm_log_is_replaced(const sdm_log *l);            /* an import has put another folder in its place: the partition is to be opened anew */
 
 /* ---- segment_list.c, refresh.c ---- */

@@ -94,9 +94,8 @@ static int find_cached(sdm_env *env, const char *name, const char *topic, int32_
 int sdm_offsets_of_log(const sdm_log *l, const char *name, int64_t *out) {
   sdm_env *env = l->env ? l->env : l->bare_store;
   if (env) return find_cached(env, name, l->topic, l->partition, out);
-  char *root = sdm_strdup(l->dir);
+  char *root = sdm_log_root(l);
   if (!root) return sdm_no_memory();
-  *strrchr(root, '/') = 0;                 /* The path is absolute. */
   int rc = sdm_offsets_read(l->fs, root, name, l->topic, l->partition, out);
   sdm_free(root);
   return rc;

@@ -106,11 +106,6 @@ int sdm_locate(sdm_fs *fs, const char *path, sdm_location *out) {
   return locate(fs->directory, path, out);
 }
 
-int sdm_locate_unverified(sdm_fs *fs, const char *path, sdm_location *out) {
-  sdm_directory *d = fs->directory;
-  return locate(d && atomic_load(&d->held) ? d : nearest_held(d), path, out);
-}
-
 /* ---- lifetime ---- */
 
 int sdm_directory_pin(sdm_fs *fs, const char *path, sdm_pin_mode mode, sdm_fs **out) {
@@ -176,6 +171,11 @@ static int stat_path(sdm_directory *d, const char *path, struct stat *st) {
   int rc = fstatat(at.fd, at.name, st, 0);
   sdm_location_release(&at);
   return rc;
+}
+
+int sdm_stat_unverified(sdm_fs *fs, const char *path, struct stat *st) {
+  sdm_directory *d = fs->directory;
+  return stat_path(d && atomic_load(&d->held) ? d : nearest_held(d), path, st);
 }
 
 /* Read each time, so that chown and chmod on an open store take effect. */

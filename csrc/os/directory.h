@@ -3,6 +3,8 @@
 #ifndef SDM_OS_DIRECTORY_H
 #define SDM_OS_DIRECTORY_H
 
+#include <sys/stat.h>
+
 #include "os/fs.h"
 
 typedef struct sdm_location {
@@ -22,7 +24,7 @@ const char *sdm_directory_root(const sdm_fs *fs);
 int sdm_locate(sdm_fs *fs, const char *path, sdm_location *out);
 
 /* Skips SDM_PIN_VERIFY directories unless held, for callers that ask what is at a path now. */
-int sdm_locate_unverified(sdm_fs *fs, const char *path, sdm_location *out);
+int sdm_stat_unverified(sdm_fs *fs, const char *path, struct stat *st);
 void sdm_location_release(const sdm_location *at); /* preserves errno */
 
 /* Creates a file or directory through a pinned table. Returns its descriptor; EEXIST. */

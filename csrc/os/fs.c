@@ -28,6 +28,11 @@ int sdm_fs_info_in(sdm_fs *fs, const char *dir, const char *name, sdm_file_info 
   return rc;
 }
 
+int sdm_fs_has(sdm_fs *fs, const char *dir, const char *name) {
+  int rc = sdm_fs_info_in(fs, dir, name, &(sdm_file_info){0});
+  return rc == 0 ? 1 : rc == SDM_NOT_FOUND ? 0 : rc;
+}
+
 int sdm_fs_unlink_in(sdm_fs *fs, const char *dir, const char *name) {
   char *path = join(dir, name);
   int rc = path ? fs->unlink(fs, path) : sdm_no_memory();

@@ -110,6 +110,7 @@ void sdm_fs_remove_scratch(sdm_fs *fs, const char *dir);   /* those that crashed
 /* Conveniences over the table. */
 int sdm_fs_open_in(sdm_fs *fs, const char *dir, const char *name, int flags, sdm_file **out);
 int sdm_fs_info_in(sdm_fs *fs, const char *dir, const char *name, sdm_file_info *out);
+int sdm_fs_has(sdm_fs *fs, const char *dir, const char *name);   /* 1, 0, or a failure */
 int sdm_fs_unlink_in(sdm_fs *fs, const char *dir, const char *name);
 int sdm_fs_read_start(sdm_fs *fs, const char *dir, const char *name, void *bytes, size_t size,
                       size_t *got);

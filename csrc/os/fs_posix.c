@@ -243,14 +243,6 @@ static void posix_unmap(sdm_fs *fs, void *map, size_t size) {
 
 /* ---- system calls on paths, relative to pinned directories: -1 and errno on failure ---- */
 
-static int stat_path(sdm_fs *fs, const char *path, struct stat *st) {
-  sdm_location at;
-  if (sdm_locate_unverified(fs, path, &at) < 0) return -1;
-  int rc = fstatat(at.fd, at.name, st, 0);
-  sdm_location_release(&at);
-  return rc;
-}
-
 static int hard_link(int from_dir, const char *from, int to_dir, const char *to) { return linkat(from_dir, from, to_dir, to, 0); }
 
 static int on_two_paths(sdm_fs *fs, int (*call)(int, const char *, int, const char *), const char *from, const char *to) {
@@ -286,7 +278,7 @@ static int mkdir_path(sdm_fs *fs, const char *path) {
 
 static int posix_path_info(sdm_fs *fs, const char *path, sdm_file_info *out) {
   struct stat st;
-  if (stat_path(fs, path, &st) < 0) return sdm_fail_errno(errno, "stat %s", path);
+  if (sdm_stat_unverified(fs, path, &st) < 0) return sdm_fail_errno(errno, "stat %s", path);
   fill_info(&st, out);
   return 0;
 }
@@ -310,7 +302,7 @@ static int posix_make_dir(sdm_fs *fs, const char *path) {
   struct stat st;
   if (mkdir_path(fs, path) == 0) return 0;
   int error = errno;
-  if (error == EEXIST && stat_path(fs, path, &st) == 0 && S_ISDIR(st.st_mode)) return 0;
+  if (error == EEXIST && sdm_stat_unverified(fs, path, &st) == 0 && S_ISDIR(st.st_mode)) return 0;
   return sdm_fail_errno(error, "create the directory %s", path);
 }
 

@@ -33,12 +33,11 @@ typedef struct backup {
 /* ---- the folder ---- */
 
 int sdm_backup_check_ended(sdm_fs *fs, const char *dir) {
-  sdm_file_info info;
-  int rc = sdm_fs_info_in(fs, dir, BACKUP_MARK, &info);
-  if (rc == 0 && (rc = sdm_fs_info_in(fs, dir, SDM_TOPICS_NAME, &info)) == SDM_NOT_FOUND) {
+  int rc = sdm_fs_has(fs, dir, BACKUP_MARK);
+  if (rc == 1 && (rc = sdm_fs_has(fs, dir, SDM_TOPICS_NAME)) == 0) {
     return sdm_fail(SDM_CORRUPT, "%s is an incomplete backup and cannot be opened; remove it", dir);
   }
-  return rc == SDM_NOT_FOUND ? 0 : rc;
+  return rc < 0 ? rc : 0;
 }
 
 /* The root of a new volume has lost+found. */

@@ -127,16 +127,9 @@ static int take_options(sdm_store *s, const sdm_store_options *o) {
   return 0;
 }
 
-/* 1, 0, or why it cannot be told. */
-static int has_file(sdm_fs *fs, const char *path, const char *name) {
-  sdm_file_info info;
-  int rc = sdm_fs_info_in(fs, path, name, &info);
-  return rc == 0 ? 1 : rc == SDM_NOT_FOUND ? 0 : rc;
-}
-
 static int check_store(sdm_fs *fs, const char *path) {
-  int rc = has_file(fs, path, SDM_LOCK_NAME);
-  if (rc == 0) rc = has_file(fs, path, SDM_TOPICS_NAME);
+  int rc = sdm_fs_has(fs, path, SDM_LOCK_NAME);
+  if (rc == 0) rc = sdm_fs_has(fs, path, SDM_TOPICS_NAME);
   return rc == 0  ? sdm_fail(SDM_NOT_FOUND, "directory %s is not a store: it has no %s", path,
                              SDM_LOCK_NAME)
          : rc < 0 ? rc

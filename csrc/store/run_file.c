@@ -219,10 +219,7 @@ static int input_state(sdm_store *s, const sdm_run_input *input, int64_t now) {
 }
 
 static int is_selected(sdm_store *s, const char *name, const selection *which) {
-  if (which->all) {
-    int rc = sdm_fs_info_in(s->env.fs, s->env.root, name, &(sdm_file_info){0});
-    return rc == 0 ? 1 : rc == SDM_NOT_FOUND ? 0 : rc;
-  }
+  if (which->all) return sdm_fs_has(s->env.fs, s->env.root, name);
   if (!which->obsolete) return 0;
   sdm_buf header = SDM_BUF_INIT;
   size_t count = 0;

@@ -4,9 +4,7 @@
 
 #define MARKER SDM_TIER_MARKER ".versioned"
 
-static bool has_marker(sdm_store *s) {
-  return sdm_fs_info_in(s->env.fs, s->env.root, MARKER, &(sdm_file_info){0}) == 0;
-}
+static bool has_marker(sdm_store *s) { return sdm_fs_has(s->env.fs, s->env.root, MARKER) == 1; }
 
 static void set_marker(sdm_store *s, bool present) {
   sdm_fs *fs = s->env.fs;

@@ -333,13 +333,6 @@ static int verify_epochs(verification *x) {
   return rc < 0 && sdm_is_finding(rc) ? small_problem(x, SDM_EPOCHS_NAME, rc) : rc;
 }
 
-/* The folder that the partition's is in; a fresh string. */
-static char *root_of(const verification *x) {
-  char *root = sdm_strdup(x->log->dir);
-  if (root) *strrchr(root, '/') = 0;       /* an absolute path */
-  return root;
-}
-
 /* What the checkpoint beside the folder says, -1: nothing. */
 static int read_start(verification *x, int64_t *start) { return sdm_offsets_of_log(x->log, SDM_LOG_START_CHECKPOINT, start); }
 
@@ -347,7 +340,7 @@ static int read_start(verification *x, int64_t *start) { return sdm_offsets_of_l
 static int starts_behind(verification *x, int64_t start, const sdm_end *end) {
   int rc = sdm_fail(SDM_CORRUPT, SDM_LOG_START_CHECKPOINT " says that %s-%d starts at offset %lld, but the log ends at %lld", x->log->topic, x->log->partition,
                     (long long)start, (long long)end->sealed_end);
-  char *root = root_of(x), *path = root ? sdm_format("%s/" SDM_LOG_START_CHECKPOINT, root) : NULL;
+  char *root = sdm_log_root(x->log), *path = root ? sdm_format("%s/" SDM_LOG_START_CHECKPOINT, root) : NULL;
   rc = path ? sdm_report_problem(x->v, path, -1, start, rc, SDM_HARM_DATA) : sdm_no_memory();
   sdm_free(path);
   sdm_free(root);

@@ -13,9 +13,8 @@ static int read_decided(sdm_log *l, uint64_t *out) {
   if (page) return 0;
   sdm_fs *fs = l->env ? l->env->fs : l->fs;
   sdm_file *f;
-  char *root = sdm_strdup(l->dir);
+  char *root = sdm_log_root(l);
   if (!root) return sdm_no_memory();
-  *strrchr(root, '/') = 0; /* The path is absolute. */
   int rc = sdm_fs_open_in(fs, root, SDM_JOURNAL_PAGE_NAME, SDM_OPEN_READ, &f);
   sdm_free(root);
   if (rc < 0) return rc == SDM_NOT_FOUND ? 0 : rc;
