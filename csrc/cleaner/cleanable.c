@@ -4,6 +4,7 @@
 #include "cleaner/age.h"
 #include "cleaner/schedule.h"
 #include "log/offsets.h"
+#include "log/segment_list.h"
 #include "log/transactions.h"
 
 int64_t sdm_first_dirty(sdm_log *l) {
@@ -43,21 +44,9 @@ static int bound_by_lag(sdm_log *l, const view *v, const sdm_log_config *cfg, in
   return 0;
 }
 
-/* What is of no decided transaction yet must stay as it is: nothing past the last stable offset is cleaned. */
-static int bound_by_stability(sdm_log *l, int64_t *bound) {
-  sdm_transactions *t;
-  int rc = sdm_transactions_get(l, &t);
-  if (t && t->first_open < *bound) *bound = t->first_open;
-  sdm_transactions_unref(t);
-  return rc;
-}
-
 /* Base of the closed segment that contains it, else of the active one. */
 static int64_t round_down(const view *v, int64_t bound) {
-  for (size_t i = 0; i + 1 < v->count; i++) {
-    if (v->segments[i + 1]->base_offset > bound) return v->segments[i]->base_offset;
-  }
-  return active_base(v);
+  return v->segments[sdm_max(sdm_segments_floor(v->segments, v->count, bound), 0)]->base_offset;
 }
 
 static void sum_bytes(const view *v, sdm_cleanable *c) {
@@ -94,7 +83,8 @@ static int find_range(sdm_log *l, void *context) {
   int rc = sdm_log_segment_refs(l, INT64_MAX, &v.segments, &v.count);
   if (rc < 0) return rc;
   *out = (sdm_cleanable){.first_dirty = sdm_first_dirty(l), .bound = active_base(&v)};
-  rc = bound_by_stability(l, &out->bound);
+  /* What is of no decided transaction yet must stay as it is: nothing past the last stable offset is cleaned. */
+  rc = sdm_last_stable(l, out->bound, &out->bound);
   if (rc == 0) rc = bound_by_lag(l, &v, q->cfg, q->now, out->first_dirty, &out->bound);
   if (out->bound < out->first_dirty) out->bound = out->first_dirty;
   out->bound = round_down(&v, out->bound);

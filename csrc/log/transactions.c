@@ -268,6 +268,14 @@ int sdm_transactions_get(sdm_log *l, sdm_transactions **out) {
   return sdm_log_steadily(l, find, out);
 }
 
+int sdm_last_stable(sdm_log *l, int64_t end, int64_t *out) {
+  sdm_transactions *t;
+  int rc = sdm_transactions_get(l, &t);
+  *out = rc == 0 && t && t->first_open < end ? t->first_open : end;
+  sdm_transactions_unref(t);
+  return rc;
+}
+
 /* ---- asking it ---- */
 
 const sdm_txnindex_entry *sdm_transactions_find(const sdm_transactions *t, const sdm_batch *b) {

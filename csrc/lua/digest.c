@@ -1,6 +1,5 @@
 /* core.digest: a hash over what records say, in their order, that goes on from call to call. For `sediment copy`. */
 #include <stdlib.h>
-#include <string.h>
 
 #include "base/xxh.h"
 #include "lua/local.h"

@@ -53,6 +53,13 @@ static inline void sdml_push_bytes(lua_State *L, const void *bytes, int64_t size
   else lua_pushlstring(L, bytes ? bytes : "", (size_t)size);
 }
 
+static inline const void *sdml_bytes_at(lua_State *L, int index, int32_t *size) {
+  size_t length = 0;
+  const char *bytes = luaL_optlstring(L, index, NULL, &length);
+  *size = bytes ? (int32_t)length : -1;
+  return bytes;
+}
+
 /* Whether the table below the key at the negative `index` has that key. */
 static inline bool sdml_has_key(lua_State *L, int index) {
   lua_pushvalue(L, index);

@@ -66,11 +66,10 @@ static void *run(void *argument) {
 
 static job *new_job(sdm_remote *remote, const sdm_object_request *r) {
   job *j = sdm_calloc(1, sizeof *j);
-  if (j && sdm_cond_init(&j->finished) != 0) {
+  if (!j || sdm_cond_init(&j->finished) != 0) {
     sdm_free(j);
     return NULL;
   }
-  if (!j) return NULL;
   sdm_mutex_init(&j->lock);
   j->refs = 1;
   j->remote = sdm_remote_ref(remote);

@@ -99,13 +99,12 @@ int sdm_flusher_start(sdm_store *s, sdm_flusher **out) {
   sdm_flusher *f = sdm_calloc(1, sizeof *f);
   if (!f) return sdm_no_memory();
   f->store = s;
-  sdm_mutex_init(&f->lock);
   int rc = sdm_cond_init(&f->wake);
   if (rc < 0) {
-    sdm_mutex_destroy(&f->lock);
     sdm_free(f);
     return rc;
   }
+  sdm_mutex_init(&f->lock);
   *out = f;
   return 0;
 }

@@ -125,19 +125,11 @@ static void take_found(const sdm_log *l, int64_t end, sdm_log_stats *out) {
   out->rewritten_end = cleaned < end ? cleaned : end;
 }
 
-static int last_stable(sdm_log *l, int64_t end, int64_t *out) {
-  sdm_transactions *t;
-  int rc = sdm_transactions_get(l, &t);
-  *out = rc == 0 && t && t->first_open < end ? t->first_open : end;
-  sdm_transactions_unref(t);
-  return rc;
-}
-
 int sdm_log_get_bounds(sdm_log *l, sdm_log_bounds *out) {
   sdm_log_stats s = {.purge_floor = -1};
   int64_t end, stable = 0;
   int rc = sdm_log_latest(l, &end);
-  if (rc == 0) rc = last_stable(l, end, &stable);
+  if (rc == 0) rc = sdm_last_stable(l, end, &stable);
   if (rc < 0) return rc;
   int64_t start = sdm_log_start(l);
   if (l->control) take_counters(l->control, &s);
@@ -152,7 +144,7 @@ int sdm_log_get_stats(sdm_log *l, int64_t now, sdm_log_stats *out) {
   sdm_log_stats s = {.purge_floor = -1, .cleaned_ms = -1};
   int rc = sdm_log_latest(l, &s.log_end_offset);
   if (rc == 0) rc = sdm_log_steadily(l, sum_sizes, &s);
-  if (rc == 0) rc = last_stable(l, s.log_end_offset, &s.last_stable_offset);
+  if (rc == 0) rc = sdm_last_stable(l, s.log_end_offset, &s.last_stable_offset);
   if (rc < 0) return rc;
   s.log_start_offset = sdm_log_start(l);
   s.durable_offset = s.log_end_offset;

@@ -422,12 +422,8 @@ static bool is_within_span(const sdm_table *t, uint32_t index, int64_t offset) {
          offset < t->file->goals[index];
 }
 
-int sdm_table_apply(sdm_table *t, uint32_t index, sdm_table_partition *p, const sdm_record *r) {
-  return sdm_table_apply_at(t, index, p, r, NULL);
-}
-
-int sdm_table_apply_at(sdm_table *t, uint32_t index, sdm_table_partition *p, const sdm_record *r,
-                       const sdm_table_place *place) {
+int sdm_table_apply(sdm_table *t, uint32_t index, sdm_table_partition *p, const sdm_record *r,
+                    const sdm_table_place *place) {
   SDM_ASSERT(sdm_lock_is_held(&lock_of(t)->mutex));
   SDM_ASSERT(r->offset >= p->position && is_within_span(t, index, r->offset));
   sdm_table_entry e = {.key = r->key,

@@ -105,12 +105,10 @@ void sdm_table_set_partitioning(sdm_table *t, sdm_partitioning partitioning);
 
 /* The rest is for such changes. */
 
-/* Applies a record, and commits `p` with its new position. Does not change p->checked. */
-int sdm_table_apply(sdm_table *t, uint32_t index, sdm_table_partition *p, const sdm_record *r);
-
-/* The same with the result of an earlier search for its key, or NULL. */
-int sdm_table_apply_at(sdm_table *t, uint32_t index, sdm_table_partition *p, const sdm_record *r,
-                       const sdm_table_place *place);
+/* Applies a record, and commits `p` with its new position. Does not change p->checked.
+** `place` is the result of an earlier search for its key, or NULL. */
+int sdm_table_apply(sdm_table *t, uint32_t index, sdm_table_partition *p, const sdm_record *r,
+                    const sdm_table_place *place);
 uint32_t sdm_table_record_hash(const sdm_record *r);
 
 /* Call when every partition has been read: expires keys, then shows the file to readers. */

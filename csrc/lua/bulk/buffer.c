@@ -30,20 +30,13 @@ static int buffer_length(lua_State *L) {
   return 1;
 }
 
-static const void *bytes_at(lua_State *L, int index, int32_t *size) {
-  size_t length = 0;
-  const char *bytes = luaL_optlstring(L, index, NULL, &length);
-  *size = bytes ? (int32_t)length : -1;
-  return bytes;
-}
-
 /* buffer:add(offset, key, value, timestamp, headers) */
 static int buffer_add(lua_State *L) {
   enum { HEADERS = 6 };
   sdml_buffer *b = luaL_checkudata(L, 1, SDML_BUFFER);
   sdm_record r = {.offset = luaL_checkinteger(L, 2), .timestamp = luaL_checkinteger(L, 5)};
-  r.key = bytes_at(L, 3, &r.key_size);
-  r.value = bytes_at(L, 4, &r.value_size);
+  r.key = sdml_bytes_at(L, 3, &r.key_size);
+  r.value = sdml_bytes_at(L, 4, &r.value_size);
   int rc = sdml_buffer_add(b, &r),
       count = lua_istable(L, HEADERS) ? (int)lua_rawlen(L, HEADERS) : 0;
   for (int i = 1; rc == 0 && i <= count; i++, lua_settop(L, HEADERS)) {
@@ -52,8 +45,8 @@ static int buffer_add(lua_State *L) {
     luaL_checktype(L, -1, LUA_TTABLE);
     lua_rawgeti(L, -1, 1);
     lua_rawgeti(L, -2, 2);
-    h.name = bytes_at(L, -2, &h.name_size);
-    h.value = bytes_at(L, -1, &h.value_size);
+    h.name = sdml_bytes_at(L, -2, &h.name_size);
+    h.value = sdml_bytes_at(L, -1, &h.value_size);
     rc = sdml_buffer_add_header(b, &h);
   }
   return rc < 0 ? sdml_fail(L, rc) : 0;
@@ -66,8 +59,8 @@ static int buffer_extend(lua_State *L) {
   const sdml_buffer *other = luaL_checkudata(L, 2, SDML_BUFFER);
   luaL_argcheck(L, b != other, 2, "another buffer expected");
   sdm_header h;
-  h.name = bytes_at(L, 3, &h.name_size);
-  h.value = bytes_at(L, 4, &h.value_size);
+  h.name = sdml_bytes_at(L, 3, &h.name_size);
+  h.value = sdml_bytes_at(L, 4, &h.value_size);
   int64_t zero = luaL_checkinteger(L, 5);
   sdml_buffer_note_codec(b, other->codec);
   for (size_t i = 0; i < other->count; i++) {

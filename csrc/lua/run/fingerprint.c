@@ -6,6 +6,7 @@
 
 #include "base/bytes.h"
 #include "base/xxh.h"
+#include "lua/run/graph.h"
 
 typedef struct walk {
   lua_State *L;
@@ -51,20 +52,11 @@ static uint64_t *weight_of(const walk *w, int id) {
 }
 
 static int reach(walk *w, int index, uint64_t weight) {
-  lua_State *L = w->L;
-  if (!lua_istable(L, index)) return 0;
-  lua_pushvalue(L, index);
-  lua_rawget(L, w->ids);
-  int id = (int)lua_tointeger(L, -1);
-  lua_pop(L, 1);
+  if (!lua_istable(w->L, index)) return 0;
+  int known = w->count, id = sdml_table_id(w->L, index, w->list, w->ids, &w->count);
+  if (id > known) return sdm_buf_append(w->weights, &weight, sizeof weight);
   if (id > w->level_end) *weight_of(w, id) += weight;
-  if (id > 0) return 0;
-  lua_pushvalue(L, index);
-  lua_rawseti(L, w->list, ++w->count);
-  lua_pushvalue(L, index);
-  lua_pushinteger(L, w->count);
-  lua_rawset(L, w->ids);
-  return sdm_buf_append(w->weights, &weight, sizeof weight);
+  return 0;
 }
 
 int sdml_fingerprint_of(lua_State *L, int root, sdm_buf *scratch, uint64_t *out) {

@@ -9,25 +9,11 @@ typedef struct encoder {
   sdm_buf *out;
 } encoder;
 
-static int id_of(encoder *e, int table) {
-  lua_State *L = e->L;
-  lua_pushvalue(L, table);
-  lua_rawget(L, e->ids);
-  int id = (int)lua_tointeger(L, -1);
-  lua_pop(L, 1);
-  if (id > 0) return id;
-  lua_pushvalue(L, table);
-  lua_rawseti(L, e->list, ++e->count);
-  lua_pushvalue(L, table);
-  lua_pushinteger(L, e->count);
-  lua_rawset(L, e->ids);
-  return e->count;
-}
-
 static int encode_value(encoder *e, int index) {
   if (!lua_istable(e->L, index)) return sdml_encode_scalar(e->L, index, e->out);
   uint8_t bytes[1 + SDM_VARLONG_MAX] = {SDM_SAVED_REFERENCE};
-  const uint8_t *end = sdm_put_varlong(bytes + 1, id_of(e, index));
+  const uint8_t *end =
+      sdm_put_varlong(bytes + 1, sdml_table_id(e->L, index, e->list, e->ids, &e->count));
   return sdm_buf_append(e->out, bytes, (size_t)(end - bytes));
 }
 
@@ -86,7 +72,7 @@ int sdml_graph_encode(lua_State *L, int list, sdm_buf *out) {
   for (int i = 1, roots = (int)lua_rawlen(L, list); i <= roots; i++) {
     lua_rawgeti(L, list, i);
     luaL_checktype(L, -1, LUA_TTABLE);
-    id_of(&e, e.ids + 1);
+    sdml_table_id(L, e.ids + 1, list, e.ids, &e.count);
     lua_pop(L, 1);
   }
   size_t start = out->size;

@@ -46,12 +46,9 @@ static int64_t integer(lua_State *L, int arg) { return sdml_int(L, arg, arg, "ar
 
 /* Reads key, value and timestamp. */
 static sdm_record take_record(lua_State *L, int arg) {
-  size_t key_size = 0, value_size = 0;
-  sdm_record r = {.key = luaL_optlstring(L, arg, NULL, &key_size),
-                  .value = luaL_optlstring(L, arg + 1, NULL, &value_size)};
-  r.key_size = r.key ? (int32_t)key_size : -1;
-  r.value_size = r.value ? (int32_t)value_size : -1;
-  r.timestamp = lua_tointeger(L, arg + 2);
+  sdm_record r = {.timestamp = lua_tointeger(L, arg + 2)};
+  r.key = sdml_bytes_at(L, arg, &r.key_size);
+  r.value = sdml_bytes_at(L, arg + 1, &r.value_size);
   return r;
 }
 
@@ -79,7 +76,7 @@ static int apply(sdm_table *t, const request *r) {
   if (!f->state.span.is_open) memset(f->goals, 0, f->header.partitions * sizeof *f->goals);
   if ((rc = sdm_table_begin_span(f)) != 0) return rc;
   if (r->partition < f->header.partitions) f->goals[r->partition] = 1;
-  return sdm_table_apply(t, r->partition, &p, &r->record);
+  return sdm_table_apply(t, r->partition, &p, &r->record, NULL);
 }
 
 /* map:apply(wait, build, partition, offset, key, value, timestamp, deadline) */

@@ -8,12 +8,6 @@
 
 const char SDML_MAP[] = "sediment.map";
 
-static int push_nothing(lua_State *L, int rc) {
-  if (rc == 0) lua_pushnil(L);
-  if (rc != 0) lua_pushboolean(L, 0);
-  return 1;
-}
-
 sdml_map *sdml_map_check(lua_State *L, int arg) {
   sdml_map *m = sdml_object_at(L, arg, SDML_MAP);
   if (!m) m = luaL_checkudata(L, arg, SDML_MAP);
@@ -78,7 +72,7 @@ static int map_entry(lua_State *L) {
   sdm_table_file *f = sdm_table_view(m->table);
   sdm_table_entry e;
   int rc = f ? sdm_table_find(f, key, size, &e) : SDM_NOT_FOUND;
-  if (rc != 1) return push_nothing(L, rc);
+  if (rc != 1) return rc == 0 ? sdml_done_if_found(L, 0, 0) : sdml_false(L);
   sdm_table_file *outer = sdml_map_pin(m, f);
   lua_pushlstring(L, (const char *)e.value, (size_t)e.value_size);
   sdml_map_unpin(m, outer);
@@ -108,8 +102,7 @@ int sdml_ffi_map_get(sdml_map *m, const char *key, int key_size, char *value, in
 static int map_count(lua_State *L) {
   sdm_table_file *f = sdm_table_view(sdml_map_check(L, 1)->table);
   sdm_table_state s;
-  if (!f || f->corrupt || sdm_table_published_state(f, &s) != 0)
-    return push_nothing(L, SDM_CORRUPT);
+  if (!f || f->corrupt || sdm_table_published_state(f, &s) != 0) return sdml_false(L);
   sdml_pushint(L, s.keys);
   sdml_pushint(L, (uint64_t)(f->heap - (uint8_t *)f->page) + s.heap_allocated);
   sdml_pushint(L, f->header.build);
@@ -128,11 +121,11 @@ static int map_position(lua_State *L) {
   sdm_table_file *f = is_building ? t->file : sdm_table_view(t);
   sdm_table_partition p;
   uint32_t index = (uint32_t)sdml_int(L, 2, 2, "partition");
-  if (!f) return push_nothing(L, SDM_NOT_FOUND);
+  if (!f) return sdml_false(L);
   int rc = sdm_table_published_partition(f, index, &p);
   int64_t published = rc == 0 ? p.position : 0;
   if (rc == 0 && is_building) rc = sdm_table_read_partition(f, index, &p);
-  if (rc != 0) return push_nothing(L, rc);
+  if (rc != 0) return sdml_false(L);
   sdml_pushint(L, p.position);
   sdml_pushint(L, p.checked);
   sdml_pushint(L, p.start);

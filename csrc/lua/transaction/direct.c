@@ -95,15 +95,10 @@ static const char *string_at(lua_State *L, int arg, size_t *size) {
   return lua_type(L, arg) == LUA_TSTRING ? lua_tolstring(L, arg, size) : NULL;
 }
 
-static int push_boolean(lua_State *L, bool value) {
-  lua_pushboolean(L, value);
-  return 1;
-}
-
 /* core.transaction_start(buffer, map, is_kv) -> the number of partitions */
 static int direct_start(lua_State *L) {
   int partitions = sdml_ffi_transaction_start(buffer_of(L), map_of(L), lua_toboolean(L, 3));
-  if (partitions == 0) return push_boolean(L, false);
+  if (partitions == 0) return sdml_false(L);
   sdml_pushint(L, partitions);
   return 1;
 }
@@ -116,7 +111,7 @@ static int direct_get(lua_State *L) {
   const char *key = string_at(L, 3, &key_size);
   sdml_map *m = map_of(L);
   int size = key ? find(buffer_of(L), m, key, key_size, &e) : DECLINED;
-  if (size < 0) return size == ABSENT ? 0 : push_boolean(L, false);
+  if (size < 0) return size == ABSENT ? 0 : sdml_false(L);
   sdm_table_file *outer = sdml_map_pin(m, m->table->view);
   lua_pushlstring(L, (const char *)e.value, (size_t)size);
   sdml_map_unpin(m, outer);
@@ -132,13 +127,15 @@ static int direct_put(lua_State *L) {
   sdml_map *m = map_of(L);
   bool is_kv = lua_toboolean(L, 3);
   const char *key = string_at(L, 4, &key_size), *value = string_at(L, 5, &size);
-  if (!key) return push_boolean(L, false);
+  if (!key) return sdml_false(L);
   if (value || lua_isnoneornil(L, 5)) {
-    return push_boolean(L, sdml_ffi_transaction_put(b, m, is_kv, key, key_size, value, size));
+    return sdml_done_with_bool(L,
+                               sdml_ffi_transaction_put(b, m, is_kv, key, key_size, value, size));
   }
-  if (lua_type(L, 5) != LUA_TNUMBER) return push_boolean(L, false);
+  if (lua_type(L, 5) != LUA_TNUMBER) return sdml_false(L);
   double number = lua_tonumber(L, 5);
-  return push_boolean(L, sdml_ffi_transaction_put_number(b, m, is_kv, key, key_size, number));
+  return sdml_done_with_bool(L,
+                             sdml_ffi_transaction_put_number(b, m, is_kv, key, key_size, number));
 }
 
 /* core.transaction_incr(buffer, map, is_kv, key, step, init or NaN) -> sum */
@@ -147,7 +144,7 @@ static int direct_incr(lua_State *L) {
   const char *key = luaL_checklstring(L, 4, &size);
   double sum = sdml_ffi_transaction_incr(buffer_of(L), map_of(L), lua_toboolean(L, 3), key, size,
                                          lua_tonumber(L, 5), lua_tonumber(L, 6));
-  if (sum == SDML_FFI_DECLINED) return push_boolean(L, false);
+  if (sum == SDML_FFI_DECLINED) return sdml_false(L);
   sdml_pushint(L, sum);
   return 1;
 }

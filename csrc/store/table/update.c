@@ -124,7 +124,8 @@ static int apply_group(sdm_table *t, uint32_t index, sdm_table_partition *p, gro
     slots[i] = r->key_size < 0 ? NULL : sdm_table_home(t->file, r->key, (size_t)r->key_size);
   }
   sdm_table_prefetch_all(slots, count);
-  for (int i = 0; rc == 0 && i < count; i++) rc = sdm_table_apply(t, index, p, &g->records[i]);
+  for (int i = 0; rc == 0 && i < count; i++)
+    rc = sdm_table_apply(t, index, p, &g->records[i], NULL);
   return rc;
 }
 
@@ -193,7 +194,7 @@ static size_t own_records(const sdm_table *t, const update *u, uint32_t index,
 static int apply_own(sdm_table *t, const update *u, uint32_t index, sdm_table_partition *p,
                      const sdm_record *r) {
   p->checked++;
-  return sdm_table_apply_at(t, index, p, r, u->own_place);
+  return sdm_table_apply(t, index, p, r, u->own_place);
 }
 
 static int update_partition(sdm_table *t, update *u) {
