@@ -230,9 +230,7 @@ static int failure(sdk_append *a) {
 }
 
 static void drop_producer(sdk_append *a) {
-  rd_kafka_t **producer = &a->client->producers[a->kind];
-  if (*producer) sdk_producer_stop(*producer);
-  *producer = NULL;
+  sdk_producer_stop(&a->client->producers[a->kind]);
   a->client->acquainted = false;
 }
 
@@ -295,10 +293,9 @@ int sdk_producer(sdk_client *c, int kind, rd_kafka_t **out) {
   bool is_outdated = c->producer_generations[kind] != c->generation;
   c->producer_generations[kind] = c->generation;
   if (rk && (is_outdated || rd_kafka_fatal_error(rk, text, sizeof text))) {
-    sdk_producer_stop(rk);
-    c->producers[kind] = rk = NULL;
+    sdk_producer_stop(&c->producers[kind]);
   }
-  int rc = rk ? 0 : sdk_producer_new(c, kind % SDK_CODECS, sdk_reported, kind < SDK_CODECS ? at_once : for_batches, &c->producers[kind]);
+  int rc = c->producers[kind] ? 0 : sdk_producer_new(c, kind % SDK_CODECS, sdk_reported, kind < SDK_CODECS ? at_once : for_batches, &c->producers[kind]);
   if (rc == 0) *out = c->producers[kind];
   return rc;
 }

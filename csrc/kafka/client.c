@@ -296,15 +296,21 @@ void sdk_handle_end(rd_kafka_t *rk, bool stuck) {
   else rd_kafka_destroy_flags(rk, RD_KAFKA_DESTROY_F_NO_CONSUMER_CLOSE | AT_ONCE);
 }
 
+void sdk_handle_drop(rd_kafka_t **rk) {
+  if (*rk) sdk_handle_end(*rk, false);
+  *rk = NULL;
+}
+
 /* Those who wait for their records are told first: their memory is released by the reports. */
-void sdk_producer_stop(rd_kafka_t *rk) {
+void sdk_producer_stop(rd_kafka_t **rk) {
   enum { PATIENCE_MS = 2000 };
-  sdk_client *c = rd_kafka_opaque(rk);
+  if (!*rk) return;
+  sdk_client *c = rd_kafka_opaque(*rk);
   sdk_note note = c->note;                /* Its last errors may concern a replaced certificate. */
-  rd_kafka_purge(rk, RD_KAFKA_PURGE_F_QUEUE | RD_KAFKA_PURGE_F_INFLIGHT);
-  rd_kafka_flush(rk, PATIENCE_MS);
+  rd_kafka_purge(*rk, RD_KAFKA_PURGE_F_QUEUE | RD_KAFKA_PURGE_F_INFLIGHT);
+  rd_kafka_flush(*rk, PATIENCE_MS);
   c->note = note;
-  sdk_handle_end(rk, false);
+  sdk_handle_drop(rk);
 }
 
 /* ---- producers ---- */
@@ -414,9 +420,7 @@ sdk_setting sdk_quiet_setting(const sdk_client *c) {
 
 void sdk_quiet_close_readers(sdk_client *c) {
   for (int i = 0; i < SDK_READERS * SDK_IDLE_MAX; i++) {
-    rd_kafka_t **rk = &c->idle[i / SDK_IDLE_MAX][i % SDK_IDLE_MAX];
-    if (*rk) sdk_handle_end(*rk, false);
-    *rk = NULL;
+    sdk_handle_drop(&c->idle[i / SDK_IDLE_MAX][i % SDK_IDLE_MAX]);
   }
 }
 

@@ -120,7 +120,8 @@ int sdk_producer(sdk_client *c, int kind, rd_kafka_t **out);
 /* One more, for who stops it himself. `more` settings may be NULL. Stopping reports what is under way as given up. */
 typedef void sdk_on_report(rd_kafka_t *rk, const rd_kafka_message_t *message, void *client);
 int sdk_producer_new(sdk_client *c, int codec, sdk_on_report *on_report, const sdk_setting *more, rd_kafka_t **out);
-void sdk_producer_stop(rd_kafka_t *rk);
+void sdk_producer_stop(rd_kafka_t **rk);
+void sdk_handle_drop(rd_kafka_t **rk);     /* Both end *rk unless it is NULL, and clear it. */
 
 /* The outcome of a delivery report. librdkafka acknowledges a failed batch, without offsets, when
 ** the next one succeeds. But a broker that has no record of the producer accepts any batch first. */

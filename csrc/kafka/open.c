@@ -4,25 +4,17 @@
 #include "kafka/inner.h"
 #include "kafka/pipeline.h"
 
-static void end_handle(rd_kafka_t **rk) {
-  if (*rk) sdk_handle_end(*rk, false);
-  *rk = NULL;
-}
-
 void sdk_client_close(sdk_client *c) {
   if (c->closed) return;
   c->closed = true;
   sdk_pipeline_end(c);
   sdk_transactor_end(c);
-  for (int i = 0; i < SDK_PRODUCERS; i++) {
-    if (c->producers[i]) sdk_producer_stop(c->producers[i]);
-    c->producers[i] = NULL;
-  }
+  for (int i = 0; i < SDK_PRODUCERS; i++) sdk_producer_stop(&c->producers[i]);
   sdk_quiet_close_readers(c);
   sdk_requests_end(c);
-  end_handle(&c->asking);
-  end_handle(&c->asking_groups);
-  end_handle(&c->asking_stable);
+  sdk_handle_drop(&c->asking);
+  sdk_handle_drop(&c->asking_groups);
+  sdk_handle_drop(&c->asking_stable);
   sdk_client_release(c);
 }
 
@@ -43,7 +35,7 @@ static int restart_queries(sdk_client *c) {
   c->note.has_tls_rejection = false;
   sdk_requests_retire(c, asking);
   sdk_requests_retire(c, asking_groups);
-  end_handle(&c->asking_stable);
+  sdk_handle_drop(&c->asking_stable);
   sdk_quiet_close_readers(c);
   return 0;
 }

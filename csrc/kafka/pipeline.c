@@ -1,7 +1,6 @@
 /* Invariant: there is room for a report of each record that is under way. So a report, which comes inside rd_kafka_poll, always finds a place. */
 #include "kafka/pipeline.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 #include "base/mem.h"
@@ -112,8 +111,7 @@ static void drop_handles(sdk_pipeline *p) {
 static void stop(sdk_pipeline *p) {
   if (!p->client->pipeline_producer) return;
   drop_handles(p);
-  sdk_producer_stop(p->client->pipeline_producer);
-  p->client->pipeline_producer = NULL;
+  sdk_producer_stop(&p->client->pipeline_producer);
 }
 
 /* As with that of append, one that cannot go on is replaced by another. */

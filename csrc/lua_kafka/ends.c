@@ -25,8 +25,7 @@ static int push_offsets(lua_State *L, request r) {
   r.count = (int32_t)count;
   r.places = lua_newuserdata(L, (size_t)count * sizeof *r.places);
   r.topic = sdkl_topic_check(L, 1);
-  int rc = sdkl_usable(r.topic->store);
-  if (rc == 0) rc = sdkl_try_for(L, r.topic->store, try_ends, &r);
+  int rc = sdkl_query(L, r.topic->store, try_ends, &r);
   if (rc < 0) return sdml_fail(L, rc);
   lua_createtable(L, r.count, 0);
   for (int32_t p = 0; p < r.count; p++) {

@@ -291,11 +291,10 @@ static int iterate(lua_State *L) {
   }
   if (rc == 0) rc = advance(L, r, &record);
   if (rc < 0) {
-    int code = rc;
     sdml_push_message(L);                 /* closing may say something else */
     close_reader(r);
-    sdm_fail(code, "%s", lua_tostring(L, -1));
-    return sdml_throw(L, code);
+    sdm_fail(rc, "%s", lua_tostring(L, -1));
+    return sdml_throw(L, rc);
   }
   if (rc == SDK_RECORD) return give(L, r, &record);
   if (!(r->follows && r->timeout_ms == 0 && r->position < r->to)) close_reader(r);

@@ -73,6 +73,7 @@ int sdkl_writable(const sdkl_store *s);                        /* ... or SDM_REA
 typedef int sdkl_try(sdkl_store *s, void *of, int timeout_ms);
 int sdkl_try_until(lua_State *L, sdkl_store *s, int64_t until, sdkl_try *f, void *of);     /* ... tried until it succeeds, fails for good, or the time is over */
 int sdkl_try_for(lua_State *L, sdkl_store *s, sdkl_try *f, void *of);          /* ... or the store's time */
+int sdkl_query(lua_State *L, sdkl_store *s, sdkl_try *f, void *of);   /* sdkl_usable, then that */
 bool sdkl_goes_on(lua_State *L, sdkl_store *s, int rc, int64_t until);         /* after a slice: whether it is not over. Raises use after close, and in an agent that stops */
 int64_t sdkl_patience(const sdkl_store *s);                                    /* until when to wait, beginning now */
 int64_t sdkl_timeout_ms(const sdkl_store *s);                                  /* how long that is: an agent's question has less, if its turn came late */

@@ -271,8 +271,7 @@ static int try_seek(sdkl_store *s, void *of, int timeout_ms) {
 static int source_seek(lua_State *L) {
   sdkl_source *o = self(L);
   asking a = { o, place_of(L) };
-  int rc = sdkl_usable(o->store);
-  return sdml_done(L, rc < 0 ? rc : sdkl_try_for(L, o->store, try_seek, &a));
+  return sdml_done(L, sdkl_query(L, o->store, try_seek, &a));
 }
 
 typedef struct ending {
@@ -335,8 +334,7 @@ static int try_look(sdkl_store *s, void *of, int timeout_ms) {
 /* source:look() -> true | nil, message, code: a member's topics are asked for anew */
 static int source_look(lua_State *L) {
   sdkl_source *o = self(L);
-  int rc = sdkl_usable(o->store);
-  return sdml_done(L, rc < 0 ? rc : sdkl_try_for(L, o->store, try_look, o));
+  return sdml_done(L, sdkl_query(L, o->store, try_look, o));
 }
 
 /* source:pause(topic, partition, paused), of a member */
@@ -362,8 +360,7 @@ static int source_committed(lua_State *L) {
   sdkl_source *o = self(L);
   asking a = { o, { .topic = sdml_text(L, 2, 2, "topic"), .partition = (int32_t)sdml_int(L, 3, 3, "partition") } };
   sdml_held *held = sdml_hold(L, sdm_free);
-  int rc = sdkl_usable(o->store);
-  if (rc == 0) rc = sdkl_try_for(L, o->store, try_committed, &a);
+  int rc = sdkl_query(L, o->store, try_committed, &a);
   if (rc < 0) return sdml_fail(L, rc);
   if (rc == 0) return 0;
   held->memory = (void *)(uintptr_t)a.place.metadata;

@@ -152,8 +152,7 @@ int sdkl_cluster_id(lua_State *L) {
   sdkl_store *s = sdkl_store_check(L, 1);
   lua_settop(L, 1);
   sdml_held *held = sdml_hold(L, sdm_free);
-  int rc = sdkl_usable(s);
-  if (rc == 0) rc = sdkl_try_for(L, s, try_cluster_id, &id);
+  int rc = sdkl_query(L, s, try_cluster_id, &id);
   if (rc < 0) return sdml_fail(L, rc);
   held->memory = id;
   lua_pushstring(L, id);
@@ -178,8 +177,7 @@ static int store_topics(lua_State *L) {
   lua_settop(L, 1);
   lua_newtable(L);
   sdml_held *held = sdml_hold(L, sdm_free);
-  int rc = sdkl_usable(s);
-  if (rc == 0) rc = sdkl_try_for(L, s, try_topics, &l);
+  int rc = sdkl_query(L, s, try_topics, &l);
   if (rc < 0) return sdml_fail(L, rc);
   held->memory = l.names;
   for (size_t i = 0; i < l.count; i++) {

@@ -2,7 +2,6 @@
 #include "base/mem.h"
 #include "kafka/topic/new_topics.h"
 #include "lua_kafka/sdkl.h"
-#include "os/host.h"
 
 /* ---- opening and closing ---- */
 
@@ -83,8 +82,7 @@ int sdkl_store_of(lua_State *L) {
 static int topic_partitions(lua_State *L) {
   sdkl_topic *t = sdkl_topic_self(L);
   counting c = { .topic = &t->name };
-  int rc = sdkl_usable(t->store);
-  if (rc == 0) rc = sdkl_try_for(L, t->store, try_count, &c);
+  int rc = sdkl_query(L, t->store, try_count, &c);
   if (rc < 0) return sdml_fail(L, rc);
   sdkl_note_count(t, c.count, c.count != t->partitions);
   sdml_pushint(L, c.count);
@@ -101,8 +99,7 @@ static int try_replicas(sdkl_store *s, void *of, int timeout_ms) {
 int sdkl_replicas(lua_State *L) {
   sdkl_topic *t = sdkl_topic_check(L, 1);
   counting c = { .topic = &t->name };
-  int rc = sdkl_usable(t->store);
-  if (rc == 0) rc = sdkl_try_for(L, t->store, try_replicas, &c);
+  int rc = sdkl_query(L, t->store, try_replicas, &c);
   return sdml_done_with(L, rc, c.count);
 }
 

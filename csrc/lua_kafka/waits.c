@@ -40,6 +40,11 @@ int sdkl_try_until(lua_State *L, sdkl_store *s, int64_t until, sdkl_try *f, void
 
 int sdkl_try_for(lua_State *L, sdkl_store *s, sdkl_try *f, void *of) { return sdkl_try_until(L, s, sdkl_patience(s), f, of); }
 
+int sdkl_query(lua_State *L, sdkl_store *s, sdkl_try *f, void *of) {
+  int rc = sdkl_usable(s);
+  return rc < 0 ? rc : sdkl_try_for(L, s, f, of);
+}
+
 /* ---- requests ---- */
 
 int sdkl_drop_request(sdkl_request *r, int rc) {
@@ -93,8 +98,7 @@ static int try_request(sdkl_store *s, void *of, int timeout_ms) {
 
 int sdkl_question(lua_State *L, sdkl_store *s, sdkl_request *r, sdkl_send *send, const void *of) {
   asking a = { .r = r, .send = send, .of = of };
-  int rc = sdkl_usable(s);
-  if (rc == 0) rc = sdkl_try_for(L, s, try_request, &a);
+  int rc = sdkl_query(L, s, try_request, &a);
   if (rc < 0 && r->request) rc = sdkl_drop_request(r, sdk_request_give_up(r->request));
   return rc == SDM_TIMEOUT && a.first.code ? sdm_failure_tell(&a.first) : rc;
 }

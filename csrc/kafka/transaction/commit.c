@@ -7,7 +7,6 @@
 #include "kafka/transaction/commit.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 
 #include "base/clock.h"
 #include "base/mem.h"
@@ -148,11 +147,6 @@ static void abandon_producer(sdk_client *c) {
   x->is_spent = x->doubts_coordinator = true;
 }
 
-static void stop_producer(sdk_client *c) {
-  if (c->transactional_producer) sdk_producer_stop(c->transactional_producer);
-  c->transactional_producer = NULL;
-}
-
 /* librdkafka rejects timeouts that outlast the transaction's. */
 static int start_producer(sdk_client *c, const sdk_transaction *t) {
   char record[24], request[24];
@@ -168,7 +162,7 @@ static int start_producer(sdk_client *c, const sdk_transaction *t) {
   if (record_ms > limit_ms || c->transfer_extra_ms > 0)
     *next++ = (sdk_setting){"message.timeout.ms", record};
   if (t->names_partitions) *next = sdk_quiet_setting(c);
-  stop_producer(c);
+  sdk_producer_stop(&c->transactional_producer);
   sdk_transactor *x = c->transactor;
   x->phase = INITIALIZING;
   x->is_spent = x->is_forgotten = x->has_expired = x->is_suspect = false;
@@ -183,7 +177,7 @@ void sdk_transactor_end(sdk_client *c) {
   if (x->offsets_call) abandon_producer(c);
   if (c->transactional_producer && x->phase == UNCOMMITTED && !x->is_forgotten)
     sdk_taken(rd_kafka_abort_transaction(c->transactional_producer, SLICE_MS));
-  stop_producer(c);
+  sdk_producer_stop(&c->transactional_producer);
   if (x->written) rd_kafka_topic_partition_list_destroy(x->written);
   if (x->known_topics) rd_kafka_topic_partition_list_destroy(x->known_topics);
   sdm_free(x);
@@ -315,7 +309,7 @@ static int replace_producer(sdk_client *c, const sdk_transaction *t) {
   int rc = start_producer(c, t);
   if (rc == 0) rc = initialize(c, t);
   if (rc == 0 || rc == INTERRUPTED) return rc;
-  stop_producer(c);
+  sdk_producer_stop(&c->transactional_producer);
   c->transactor->is_spent = true;
   return rc;
 }
