@@ -2,6 +2,8 @@
 
 #include <string.h>
 
+#include "base/mem.h"
+
 /* Output that nobody will finish. A swap that was under way was put right by the next owner of control->lock. */
 static int remove_output(sdm_log *l) {
   sdm_names names = {0};

@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "base/decimal.h"
+#include "base/mem.h"
 #include "config/config_names.h"
 #include "config/config_parse.h"
 #include "config/group_names.h"

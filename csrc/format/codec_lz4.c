@@ -11,6 +11,7 @@
 #include <lz4frame.h>
 #include <string.h>
 
+#include "base/err.h"
 #include "base/mem.h"
 
 enum { FAST = 9, HIGH_MIN = 3 };

@@ -6,6 +6,8 @@
 */
 #include "format/batch.h"
 
+#include <string.h>
+
 #include "base/bytes.h"
 #include "base/err.h"
 #include "format/short_record.h"

@@ -1,6 +1,9 @@
 /* Requests about topics and their configs. */
 #include "kafka/admin.h"
 
+#include <stdio.h>
+
+#include "base/mem.h"
 #include "kafka/topic/new_topics.h"
 #include "kafka/request.h"
 

@@ -3,6 +3,7 @@
 */
 #include "kafka/append.h"
 
+#include <stdio.h>
 #include <string.h>
 
 #include "base/clock.h"

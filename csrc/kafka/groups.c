@@ -1,4 +1,5 @@
 /* Requests about consumer groups. */
+#include <string.h>
 
 #include "kafka/admin.h"
 #include "kafka/request.h"

@@ -4,6 +4,8 @@
 */
 #include "log/retired.h"
 
+#include <string.h>
+
 #include "base/clock.h"
 #include "base/mem.h"
 #include "segment/copy.h"

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/mem.h"
 #include "log/reserve.h"
 
 enum { FIRST_STEP = SDM_IMPLIED_RESERVATION / 2 };

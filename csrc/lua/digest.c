@@ -1,4 +1,6 @@
 /* core.digest: a hash over what records say, in their order, that goes on from call to call. For `sediment copy`. */
+#include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/xxh.h"

@@ -3,6 +3,7 @@
 ** An iterator is a C function whose upvalue is the reader. It makes no table for a record and calls no Lua function but on_corrupt, so that a loop
 ** over it may yield. One that follows the log blocks at its end. From Lua 5.4 on the reader is the loop's closing value, too: leaving the loop early lets go of the file.
 */
+#include <string.h>
 
 #include "format/deadline.h"
 #include "lua/local.h"

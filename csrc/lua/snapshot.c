@@ -1,4 +1,5 @@
 /* Snapshots of state tables: those that were read, and those that are written. For lua/sediment/table/memory/snapshot/init.lua alone. */
+#include "base/mem.h"
 #include "store/snapshot/snapshot.h"
 
 #include "lua/local.h"

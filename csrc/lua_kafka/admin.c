@@ -1,6 +1,7 @@
 /* What makes, changes and deletes topics and their records. */
 #include <string.h>
 
+#include "base/clock.h"
 #include "kafka/topic/id.h"
 #include "lua_kafka/sdkl.h"
 

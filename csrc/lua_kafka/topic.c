@@ -1,4 +1,5 @@
 /* Topics of a cluster: look-ups. Appending is in append.c, iteration in records.c, what changes a topic in admin.c. */
+#include "base/clock.h"
 #include "base/mem.h"
 #include "kafka/topic/new_topics.h"
 #include "lua_kafka/sdkl.h"

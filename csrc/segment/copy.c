@@ -1,5 +1,7 @@
 #include "segment/copy.h"
 
+#include <string.h>
+
 #include "base/bytes.h"
 #include "base/mem.h"
 #include "os/page_cache.h"

@@ -8,6 +8,7 @@
 #include "catalog/creation_intent.h"
 #include "catalog/store.h"
 #include "log/admin/backup_cut.h"
+#include "log/offsets.h"
 #include "os/host.h"
 #include "store/backup.h"
 #include "store/run_file.h"

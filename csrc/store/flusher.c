@@ -1,5 +1,7 @@
 #include "store/flusher.h"
 
+#include <string.h>
+
 #include "base/clock.h"
 #include "base/mem.h"
 #include "journal/journal.h"

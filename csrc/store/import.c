@@ -4,6 +4,7 @@
 */
 #include <string.h>
 
+#include "base/mem.h"
 #include "journal/journal.h"
 #include "catalog/new_partitions.h"
 #include "log/admin/adopt.h"

@@ -3,14 +3,17 @@
 
 #include <string.h>
 
+#include "base/clock.h"
 #include "base/mem.h"
 #include "base/remedy.h"
 #include "catalog/new_partitions.h"
 #include "cleaner/policy.h"
 #include "log/reserve.h"
+#include "log/write/write.h"
 #include "os/mapping.h"
 #include "store/snapshot/snapshot_file.h"
 #include "catalog/defaults.h"
+#include "tier/tier.h"
 
 /* ---- handles ---- */
 

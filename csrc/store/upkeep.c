@@ -3,6 +3,7 @@
 #include <float.h>
 
 #include "base/clock.h"
+#include "base/mem.h"
 #include "cleaner/erase.h"
 #include "cleaner/policy.h"
 #include "cleaner/retention.h"

@@ -6,6 +6,8 @@
 #include "base/mem.h"
 #include "catalog/store.h"
 #include "log/admin/verify.h"
+#include "log/bare.h"
+#include "log/offsets.h"
 #include "log/open/open.h"
 
 enum { LIMIT = 64 << 20 };

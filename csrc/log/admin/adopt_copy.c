@@ -3,6 +3,8 @@
 
 #include "base/mem.h"
 #include "log/admin/adoption.h"
+#include "log/write/producer_snapshot.h"
+#include "log/write/swap.h"
 #include "segment/copy.h"
 #include "segment/swap_note.h"
 

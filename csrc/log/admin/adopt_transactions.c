@@ -5,6 +5,7 @@
 #include "base/bytes.h"
 #include "base/mem.h"
 #include "log/admin/adoption.h"
+#include "log/bare.h"
 #include "log/open/open.h"
 #include "log/transactions.h"
 

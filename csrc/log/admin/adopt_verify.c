@@ -1,4 +1,5 @@
 /* The copy's segments: every batch is verified, the indexes are made anew. Messages name the source. */
+#include "base/mem.h"
 #include "log/admin/adoption.h"
 #include "segment/recover_files.h"
 #include "segment/reindex.h"

@@ -11,6 +11,7 @@
 #include "log/offsets.h"
 #include "log/stage.h"
 #include "log/state.h"
+#include "log/write/producer_snapshot.h"
 #include "log/write/write.h"
 #include "remote/manifest.h"
 #include "segment/copy.h"

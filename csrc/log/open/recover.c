@@ -12,6 +12,9 @@
 
 #include <string.h>
 
+#include "base/bytes.h"
+#include "base/clock.h"
+#include "base/crc32c.h"
 #include "base/mem.h"
 #include "format/state_file.h"
 #include "log/offsets.h"
@@ -20,10 +23,12 @@
 #include "log/remote_segments.h"
 #include "log/stage.h"
 #include "log/state.h"
+#include "log/write/producer_snapshot.h"
 #include "log/write/write.h"
 #include "segment/padding.h"
 #include "segment/recover_files.h"
 #include "segment/reindex.h"
+#include "segment/seek.h"
 #include "segment/segment_digest.h"
 
 enum { UNFINISHED = 2 };                 /* an incarnation that never is: theirs are odd */

@@ -6,6 +6,8 @@
 */
 #include "log/read/reader.h"
 
+#include <string.h>
+
 #include "base/clock.h"
 #include "base/mem.h"
 #include "format/batch_records.h"

@@ -1,8 +1,10 @@
 /* Durability: everything up to the end of the log onto the disk, and the orderly close. */
 #include "base/clock.h"
+#include "base/mem.h"
 #include "log/counters.h"
 #include "log/journal/parts.h"
 #include "log/log.h"
+#include "log/offsets.h"
 #include "log/state.h"
 #include "log/write/deferred.h"
 #include "log/write/file_check.h"

@@ -1,6 +1,7 @@
 #include "log/write/producer_snapshot.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/bytes.h"
 #include "base/crc32c.h"

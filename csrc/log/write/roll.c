@@ -1,4 +1,5 @@
 /* Rolling: the active segment is closed and a new one begins at the end of the log. */
+#include "base/bytes.h"
 #include "base/clock.h"
 #include "log/log.h"
 #include "log/stage.h"

@@ -1,5 +1,6 @@
 #include "log/write/swap.h"
 
+#include "base/mem.h"
 #include "log/retired.h"
 #include "log/segment_list.h"
 #include "log/write/producer_snapshot.h"

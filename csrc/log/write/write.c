@@ -1,6 +1,7 @@
 /* Writing a batch at the sealed end of a log, and sealing the stage. Order of writes: the batch's bytes, then index entries, then the control page.
 ** Nothing before the last step can be seen by anyone, and the bytes past the published end are nobody's.
 */
+#include "base/bytes.h"
 #include "format/codec.h"
 #include "log/log.h"
 #include "log/stage.h"
