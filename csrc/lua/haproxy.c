@@ -72,16 +72,13 @@ static int pcall_unhooked(lua_State *L) {
   return restore_hook(L, status, 0);
 }
 
-void sdml_add_haproxy(lua_State *L) {
-  static const luaL_Reg functions[] = {{"haproxy_context", haproxy_context},
-                                       {"unhook", unhook},
-                                       {"pcall_unhooked", pcall_unhooked},
-                                       {NULL, NULL}};
-  sdml_functions(L, functions);
-}
+const luaL_Reg sdml_haproxy_functions[] = {{"haproxy_context", haproxy_context},
+                                           {"unhook", unhook},
+                                           {"pcall_unhooked", pcall_unhooked},
+                                           {NULL, NULL}};
 
 #else
 
-void sdml_add_haproxy(lua_State *L) { (void)L; }
+const luaL_Reg sdml_haproxy_functions[] = {{NULL, NULL}};
 
 #endif

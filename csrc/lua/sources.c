@@ -186,12 +186,9 @@ static int call_uninterrupted(lua_State *L) {
   return status == 0 ? 1 : lua_error(L);
 }
 
-void sdml_add_sources(lua_State *L) {
-  static const luaL_Reg functions[] = {
-      {"open_sources", open_sources},
-      {"load_source", load_source},
-      {"call_uninterrupted", call_uninterrupted},
-      {NULL, NULL},
-  };
-  sdml_functions(L, functions);
-}
+const luaL_Reg sdml_sources_functions[] = {
+    {"open_sources", open_sources},
+    {"load_source", load_source},
+    {"call_uninterrupted", call_uninterrupted},
+    {NULL, NULL},
+};

@@ -80,13 +80,10 @@ static int unread_before(lua_State *L) {
   return rc < 0 ? sdml_fail(L, rc) : sdml_push_losses(L, held, &lost);
 }
 
-void sdml_add_holds(lua_State *L) {
-  static const luaL_Reg functions[] = {
-      {"holds", holds},
-      {"unread_before", unread_before},
-      {"unread_from", unread_from},
-      {"unread_purge_time", unread_purge_time},
-      {NULL, NULL},
-  };
-  sdml_functions(L, functions);
-}
+const luaL_Reg sdml_holds_functions[] = {
+    {"holds", holds},
+    {"unread_before", unread_before},
+    {"unread_from", unread_from},
+    {"unread_purge_time", unread_purge_time},
+    {NULL, NULL},
+};

@@ -79,13 +79,10 @@ static int append_lines(lua_State *L) {
   return 3;
 }
 
-void sdml_add_ingest(lua_State *L) {
-  static const luaL_Reg functions[] = {
-      {"read_available", read_available},
-      {"is_terminal", is_terminal},
-      {"show_activity", show_activity},
-      {"append_lines", append_lines},
-      {NULL, NULL},
-  };
-  sdml_functions(L, functions);
-}
+const luaL_Reg sdml_ingest_functions[] = {
+    {"read_available", read_available},
+    {"is_terminal", is_terminal},
+    {"show_activity", show_activity},
+    {"append_lines", append_lines},
+    {NULL, NULL},
+};

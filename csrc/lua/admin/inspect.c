@@ -209,19 +209,16 @@ static int purge(lua_State *L) {
   return sdml_done(L, rc);
 }
 
-void sdml_add_inspect(lua_State *L) {
-  static const luaL_Reg functions[] = {
-      {"forecast", forecast},
-      {"store_status", store_status},
-      {"count_retrying", count_retrying},
-      {"is_retrying", is_retrying},
-      {"topic_name", topic_name},
-      {"compact_partition", compact_partition},
-      {"purge", purge},
-      {"partition_status", partition_status},
-      {"timestamp_at", timestamp_at},
-      {"evicted_size", evicted_size},
-      {NULL, NULL},
-  };
-  sdml_functions(L, functions);
-}
+const luaL_Reg sdml_inspect_functions[] = {
+    {"forecast", forecast},
+    {"store_status", store_status},
+    {"count_retrying", count_retrying},
+    {"is_retrying", is_retrying},
+    {"topic_name", topic_name},
+    {"compact_partition", compact_partition},
+    {"purge", purge},
+    {"partition_status", partition_status},
+    {"timestamp_at", timestamp_at},
+    {"evicted_size", evicted_size},
+    {NULL, NULL},
+};

@@ -64,13 +64,10 @@ static int remedy(lua_State *L) {
   return 1;
 }
 
-void sdml_add_settings(lua_State *L) {
-  static const luaL_Reg functions[] = {
-      {"config_kind", config_kind},
-      {"parse_config", parse_config},
-      {"duration", duration},
-      {"remedy", remedy},
-      {NULL, NULL},
-  };
-  sdml_functions(L, functions);
-}
+const luaL_Reg sdml_settings_functions[] = {
+    {"config_kind", config_kind},
+    {"parse_config", parse_config},
+    {"duration", duration},
+    {"remedy", remedy},
+    {NULL, NULL},
+};

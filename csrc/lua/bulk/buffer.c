@@ -195,7 +195,7 @@ void sdml_add_buffer(lua_State *L) {
       {"call", buffer_call},       {"list", buffer_list},     {NULL, NULL}};
   static const luaL_Reg meta[] = {{"__gc", buffer_gc}, {"__len", buffer_length}, {NULL, NULL}};
   sdml_class(L, SDML_BUFFER, methods, meta);
-  sdml_add_buffer_selection(L);
+  sdml_functions(L, sdml_buffer_selection_methods);
   lua_pop(L, 1);
   lua_pushcfunction(L, buffer_new);
   lua_setfield(L, -2, "buffer");

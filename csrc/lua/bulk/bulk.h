@@ -26,7 +26,7 @@ static inline void sdml_push_polled(lua_State *L, int names, const sdm_record *r
   lua_setfield(L, -2, "headers");
 }
 
-/* Adds the methods of select.c to the table on top of the stack. */
-void sdml_add_buffer_selection(lua_State *L);
+/* select.c */
+extern const luaL_Reg sdml_buffer_selection_methods[];
 
 #endif

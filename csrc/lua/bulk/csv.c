@@ -171,8 +171,5 @@ static int csv_object(lua_State *L) {
   return 1;
 }
 
-void sdml_add_csv(lua_State *L) {
-  static const luaL_Reg functions[] = {
-      {"csv_row", csv_row}, {"csv_object", csv_object}, {NULL, NULL}};
-  sdml_functions(L, functions);
-}
+const luaL_Reg sdml_csv_functions[] = {
+    {"csv_row", csv_row}, {"csv_object", csv_object}, {NULL, NULL}};

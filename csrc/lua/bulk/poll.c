@@ -97,11 +97,8 @@ static int range_reader(lua_State *L) {
   return rc < 0 ? sdml_fail(L, rc) : 1;
 }
 
-void sdml_add_polling(lua_State *L) {
-  static const luaL_Reg functions[] = {{"fill", fill},
-                                       {"new_list", new_list},
-                                       {"moved", moved},
-                                       {"range_reader", range_reader},
-                                       {NULL, NULL}};
-  sdml_functions(L, functions);
-}
+const luaL_Reg sdml_polling_functions[] = {{"fill", fill},
+                                           {"new_list", new_list},
+                                           {"moved", moved},
+                                           {"range_reader", range_reader},
+                                           {NULL, NULL}};

@@ -83,11 +83,8 @@ static int buffer_codec(lua_State *L) {
   return 1;
 }
 
-void sdml_add_buffer_selection(lua_State *L) {
-  static const luaL_Reg methods[] = {{"carriers", buffer_carriers},
-                                     {"endings", buffer_endings},
-                                     {"remove", buffer_remove},
-                                     {"codec", buffer_codec},
-                                     {NULL, NULL}};
-  sdml_functions(L, methods);
-}
+const luaL_Reg sdml_buffer_selection_methods[] = {{"carriers", buffer_carriers},
+                                                  {"endings", buffer_endings},
+                                                  {"remove", buffer_remove},
+                                                  {"codec", buffer_codec},
+                                                  {NULL, NULL}};

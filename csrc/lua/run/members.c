@@ -94,8 +94,5 @@ static int has_members(lua_State *L) {
   return 1;
 }
 
-void sdml_add_members(lua_State *L) {
-  static const luaL_Reg functions[] = {
-      {"list_members", list_members}, {"has_members", has_members}, {NULL, NULL}};
-  sdml_functions(L, functions);
-}
+const luaL_Reg sdml_members_functions[] = {
+    {"list_members", list_members}, {"has_members", has_members}, {NULL, NULL}};

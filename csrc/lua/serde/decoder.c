@@ -213,7 +213,4 @@ static int load(lua_State *L) {
   return 1;
 }
 
-void sdml_add_decoder(lua_State *L) {
-  static const luaL_Reg functions[] = {{"serde_load", load}, {NULL, NULL}};
-  sdml_functions(L, functions);
-}
+const luaL_Reg sdml_decoder_functions[] = {{"serde_load", load}, {NULL, NULL}};

@@ -283,11 +283,9 @@ static int time_text(lua_State *L) {
   return 1;
 }
 
-void sdml_add_json_text(lua_State *L) {
-  static const luaL_Reg functions[] = {{"json_scan", json_scan},     {"json_rewrite", json_rewrite},
-                                       {"json_object", json_object}, {"json_unquote", json_unquote},
-                                       {"json_minify", json_minify}, {"is_utf8", is_utf8},
-                                       {"from_base64", from_base64}, {"decimal_text", decimal_text},
-                                       {"time_text", time_text},     {NULL, NULL}};
-  sdml_functions(L, functions);
-}
+const luaL_Reg sdml_json_text_functions[] = {
+    {"json_scan", json_scan},     {"json_rewrite", json_rewrite},
+    {"json_object", json_object}, {"json_unquote", json_unquote},
+    {"json_minify", json_minify}, {"is_utf8", is_utf8},
+    {"from_base64", from_base64}, {"decimal_text", decimal_text},
+    {"time_text", time_text},     {NULL, NULL}};

@@ -192,8 +192,5 @@ static int table_get(lua_State *L) {
   return 3;
 }
 
-void sdml_open_direct(lua_State *L) {
-  static const luaL_Reg functions[] = {
-      {"table_get", table_get}, {"table_put", table_put}, {"table_incr", table_incr}, {NULL, NULL}};
-  sdml_functions(L, functions);
-}
+const luaL_Reg sdml_direct_functions[] = {
+    {"table_get", table_get}, {"table_put", table_put}, {"table_incr", table_incr}, {NULL, NULL}};

@@ -172,10 +172,7 @@ static int map_lease(lua_State *L) {
                            .holder = (uint64_t)integer(L, 4)});
 }
 
-void sdml_open_feed(lua_State *L) {
-  static const luaL_Reg methods[] = {{"hash", map_hash},       {"prepare", map_prepare},
-                                     {"apply", map_apply},     {"advance", map_advance},
-                                     {"publish", map_publish}, {"discard", map_discard},
-                                     {"lease", map_lease},     {NULL, NULL}};
-  sdml_functions(L, methods);
-}
+const luaL_Reg sdml_feed_methods[] = {{"hash", map_hash},       {"prepare", map_prepare},
+                                      {"apply", map_apply},     {"advance", map_advance},
+                                      {"publish", map_publish}, {"discard", map_discard},
+                                      {"lease", map_lease},     {NULL, NULL}};

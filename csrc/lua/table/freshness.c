@@ -36,12 +36,9 @@ static int config_version(lua_State *L) {
   return sdml_done_with(L, rc, (int64_t)(topic->generation % ((uint64_t)1 << 52)));
 }
 
-void sdml_open_freshness(lua_State *L) {
-  static const luaL_Reg functions[] = {
-      {"map_is_current", map_is_current},
-      {"check_in_place", check_in_place},
-      {"config_version", config_version},
-      {NULL, NULL},
-  };
-  sdml_functions(L, functions);
-}
+const luaL_Reg sdml_freshness_functions[] = {
+    {"map_is_current", map_is_current},
+    {"check_in_place", check_in_place},
+    {"config_version", config_version},
+    {NULL, NULL},
+};

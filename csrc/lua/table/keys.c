@@ -119,13 +119,10 @@ static int map_may_have_forgotten(lua_State *L) {
   return 2;
 }
 
-void sdml_open_keys(lua_State *L) {
-  static const luaL_Reg methods[] = {{"keys", map_keys},
-                                     {"order", map_order},
-                                     {"locate", map_locate},
-                                     {"versions", map_versions},
-                                     {"lacks_headers", map_lacks_headers},
-                                     {"may_have_forgotten", map_may_have_forgotten},
-                                     {NULL, NULL}};
-  sdml_functions(L, methods);
-}
+const luaL_Reg sdml_keys_methods[] = {{"keys", map_keys},
+                                      {"order", map_order},
+                                      {"locate", map_locate},
+                                      {"versions", map_versions},
+                                      {"lacks_headers", map_lacks_headers},
+                                      {"may_have_forgotten", map_may_have_forgotten},
+                                      {NULL, NULL}};

@@ -80,7 +80,7 @@ int sdml_ffi_map_put(sdml_map *m, bool is_kv, const char *key, int key_size, con
                      int value_size, double ttl_ms, sdml_written *out);
 int sdml_ffi_map_incr(sdml_map *m, bool is_kv, const char *key, int key_size, double step,
                       double init, double ttl_ms, sdml_written *out);
-void sdml_open_direct(lua_State *L); /* adds its functions to the module */
+extern const luaL_Reg sdml_direct_functions[];
 
 /* freshness.c */
 int sdml_ffi_map_is_current(sdml_map *m);
@@ -88,16 +88,16 @@ int sdml_check_in_place(sdm_topic *topic);
 
 /* The file that a short path may read, or NULL. That of a kv must have every record. */
 sdm_table_file *sdml_map_readable(sdml_map *m, bool is_kv);
-void sdml_open_freshness(lua_State *L); /* adds its functions to the module */
+extern const luaL_Reg sdml_freshness_functions[];
 
-/* These add their methods to the table on top. */
-void sdml_open_feed(lua_State *L);
-void sdml_open_keys(lua_State *L);
+/* More methods. The two functions add theirs to the table on top. */
+extern const luaL_Reg sdml_feed_methods[];
+extern const luaL_Reg sdml_keys_methods[];
 void sdml_open_offline(lua_State *L); /* and functions to the module below it */
 void sdml_open_pin(lua_State *L);
 
-/* rules.c: adds its functions to the module */
-void sdml_open_rules(lua_State *L);
+/* rules.c */
+extern const luaL_Reg sdml_rules_functions[];
 
 /* tables.c: adds everything for state tables to the module */
 void sdml_open_tables(lua_State *L);

@@ -29,8 +29,5 @@ static int version_beats(lua_State *L) {
   return 1;
 }
 
-void sdml_open_rules(lua_State *L) {
-  static const luaL_Reg functions[] = {
-      {"sync_next", sync_next}, {"version_beats", version_beats}, {NULL, NULL}};
-  sdml_functions(L, functions);
-}
+const luaL_Reg sdml_rules_functions[] = {
+    {"sync_next", sync_next}, {"version_beats", version_beats}, {NULL, NULL}};

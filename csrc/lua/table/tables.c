@@ -187,13 +187,13 @@ void sdml_open_tables(lua_State *L) {
                                        {"deadline", sdml_deadline_in},
                                        {NULL, NULL}};
   sdml_functions(L, functions);
-  sdml_open_rules(L);
-  sdml_open_direct(L);
-  sdml_open_freshness(L);
+  sdml_functions(L, sdml_rules_functions);
+  sdml_functions(L, sdml_direct_functions);
+  sdml_functions(L, sdml_freshness_functions);
   sdml_open_map(L);
-  sdml_open_keys(L);
+  sdml_functions(L, sdml_keys_methods);
   sdml_open_range(L);
-  sdml_open_feed(L);
+  sdml_functions(L, sdml_feed_methods);
   sdml_open_offline(L);
   sdml_open_pin(L);
   lua_pop(L, 1);

@@ -149,11 +149,8 @@ static int direct_incr(lua_State *L) {
   return 1;
 }
 
-void sdml_add_direct_transactions(lua_State *L) {
-  static const luaL_Reg functions[] = {{"transaction_start", direct_start},
-                                       {"transaction_get", direct_get},
-                                       {"transaction_put", direct_put},
-                                       {"transaction_incr", direct_incr},
-                                       {NULL, NULL}};
-  sdml_functions(L, functions);
-}
+const luaL_Reg sdml_direct_transactions_functions[] = {{"transaction_start", direct_start},
+                                                       {"transaction_get", direct_get},
+                                                       {"transaction_put", direct_put},
+                                                       {"transaction_incr", direct_incr},
+                                                       {NULL, NULL}};
