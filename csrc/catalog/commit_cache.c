@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "base/bytes.h"
 #include "base/mem.h"
 
 enum { OFFSET_KEY = 1, FLEXIBLE_VALUE = 4, ATTEMPTS = 5 };
@@ -47,7 +48,7 @@ static void take_tags(input *in, sdm_group_commit *out) {
     uint64_t tag = take_varint(in), size = take_varint(in);
     const uint8_t *bytes = take(in, size);
     if (bytes && size == 8 && (tag == PURGE_FLOOR_TAG || tag == READ_UNDER_TAG)) {
-      int64_t floor = (int64_t)take_number(&(input){bytes, 8, false}, 8);
+      int64_t floor = (int64_t)sdm_get64(bytes);
       if (floor > out->accepted) out->accepted = floor;
     }
     if (tag == PERMANENT_TAG) out->is_permanent = true;
@@ -73,20 +74,17 @@ static void decode_value(const sdm_record *r, sdm_group_commit *out) {
   }
 }
 
-static uint8_t *put_number(uint8_t *p, uint64_t n, int size) {
-  while (size-- > 0) *p++ = (uint8_t)(n >> 8 * size);
-  return p;
-}
-
 static uint8_t *put_text(uint8_t *p, const char *text) {
-  for (p = put_number(p, strlen(text), 2); *text; text++) *p++ = (uint8_t)*text;
-  return p;
+  size_t size = strlen(text);
+  sdm_put16(p, (uint16_t)size);
+  return mempcpy(p + 2, text, size);
 }
 
 /* A key ends with the partition, which this leaves out. */
 static struct sdm_hash128 hash_of_reader(const char *group, const sdm_log *of) {
   uint8_t key[10 + SDM_GROUPS_TEXT_MAX + sizeof of->topic];
-  uint8_t *end = put_text(put_text(put_number(key, OFFSET_KEY, 2), group), of->topic);
+  sdm_put16(key, OFFSET_KEY);
+  uint8_t *end = put_text(put_text(key + 2, group), of->topic);
   return sdm_hash128(key, (size_t)(end - key));
 }
 

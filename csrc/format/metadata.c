@@ -4,6 +4,7 @@
 #include <stdbool.h>
 #include <string.h>
 
+#include "base/bytes.h"
 #include "base/err.h"
 
 static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
@@ -26,7 +27,6 @@ static int digit_value(char c) {
 }
 
 int sdm_uuid_decode(sdm_uuid *id, const char *text, size_t size) {
-  static const sdm_uuid zero;
   sdm_uuid result;
   unsigned bits = 0;
   int held = 0, n = 0;
@@ -42,7 +42,7 @@ int sdm_uuid_decode(sdm_uuid *id, const char *text, size_t size) {
     }
   }
   if (bits & 15) return sdm_fail(SDM_CORRUPT, "topic id: its last character encodes more than 128 bits");
-  if (memcmp(&result, &zero, sizeof zero) == 0) return sdm_fail(SDM_CORRUPT, "topic id is all zero");
+  if (sdm_is_zeroed(result.bytes, sizeof result.bytes)) return sdm_fail(SDM_CORRUPT, "topic id is all zero");
   *id = result;
   return 0;
 }

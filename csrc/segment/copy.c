@@ -3,15 +3,11 @@
 #include <string.h>
 
 #include "base/bytes.h"
+#include "base/clock.h"
 #include "base/mem.h"
 #include "os/page_cache.h"
 
 enum { BLOCK = 1 << 20 };
-
-static int64_t hole_end(sdm_file *f, int64_t position, int64_t limit) {
-  int64_t end = sdm_fs_skip_hole(f, position);
-  return end < limit ? end : limit;
-}
 
 /* Zeros become a hole: a preallocated file may be a gigabyte of them. */
 static int copy_bytes(sdm_file *in, int64_t file_size, int64_t size, sdm_file *out) {
@@ -28,7 +24,7 @@ static int copy_bytes(sdm_file *in, int64_t file_size, int64_t size, sdm_file *o
     if (rc < 0) got = 0;
     sdm_cache_passed(&source, at);
     if (got == BLOCK) sdm_cache_written(&target, out, at, got, true);
-    if (zeros && got == BLOCK) at = hole_end(in, at + BLOCK, size) - BLOCK;
+    if (zeros && got == BLOCK) at = sdm_min(sdm_fs_skip_hole(in, at + BLOCK), size) - BLOCK;
   }
   sdm_cache_guard_end(&source);
   sdm_cache_guard_end(&target);
