@@ -105,42 +105,30 @@ int sdm_record_next(sdm_record_iter *it, sdm_record *out) {
 
 /* ---- writing ---- */
 
-typedef struct shape {
-  uint64_t timestamp, offset, key, value;   /* zigzagged */
-  size_t bytes;                             /* of key, value and headers */
-  size_t body;                              /* what the length field says */
-} shape;
-
 enum { SHORT = 1 << 14 };                   /* zigzags below it take one or two bytes */
 
-static inline shape measure(const sdm_record *r, int64_t base_offset, int64_t base_timestamp) {
-  int64_t timestamp = sub_wrapping(r->timestamp, base_timestamp), offset = sub_wrapping(r->offset, base_offset);
-  shape s = {
-    .timestamp = sdm_zigzag(timestamp),
-    .offset = sdm_zigzag(offset),
-    .key = sdm_zigzag(r->key_size),
-    .value = sdm_zigzag(r->value_size),
-    .bytes = (size_t)(r->key_size < 0 ? 0 : r->key_size) + (size_t)(r->value_size < 0 ? 0 : r->value_size) + (size_t)r->headers_size,
-  };
-  if (SDM_LIKELY((s.timestamp | s.offset | s.key | s.value) < SHORT && r->header_count == 0)) {
-    s.body = 6 + (size_t)((s.timestamp > 127) + (s.offset > 127) + (s.key > 127) + (s.value > 127)) + s.bytes;
-  } else {
-    s.body = 1 + sdm_varlong_size(timestamp) + sdm_varlong_size(offset) + sdm_varlong_size(r->key_size) +
-             sdm_varlong_size(r->value_size) + sdm_varlong_size(r->header_count) + s.bytes;
+/* What the length field says. `offset` and `timestamp` are deltas. */
+static inline size_t measure(const sdm_record *r, int64_t offset, int64_t timestamp) {
+  uint64_t t = sdm_zigzag(timestamp), o = sdm_zigzag(offset);
+  uint64_t k = sdm_zigzag(r->key_size), v = sdm_zigzag(r->value_size);
+  size_t bytes = (size_t)(r->key_size < 0 ? 0 : r->key_size) + (size_t)(r->value_size < 0 ? 0 : r->value_size) + (size_t)r->headers_size;
+  if (SDM_LIKELY((t | o | k | v) < SHORT && r->header_count == 0)) {
+    return 6 + (size_t)((t > 127) + (o > 127) + (k > 127) + (v > 127)) + bytes;
   }
-  return s;
+  return 1 + sdm_varlong_size(timestamp) + sdm_varlong_size(offset) + sdm_varlong_size(r->key_size) +
+         sdm_varlong_size(r->value_size) + sdm_varlong_size(r->header_count) + bytes;
 }
 
 size_t sdm_record_size(const sdm_record *r, int64_t base_offset, int64_t base_timestamp) {
-  shape s = measure(r, base_offset, base_timestamp);
-  return (s.body < SHORT / 2 ? 1 + (s.body > 63) : sdm_varlong_size((int64_t)s.body)) + s.body;
+  size_t body = measure(r, sub_wrapping(r->offset, base_offset), sub_wrapping(r->timestamp, base_timestamp));
+  return (body < SHORT / 2 ? 1 + (body > 63) : sdm_varlong_size((int64_t)body)) + body;
 }
 
-static uint8_t *encode_slow(uint8_t *p, const sdm_record *r, const shape *s) {
-  p = sdm_put_varlong(p, (int64_t)s->body);
+static uint8_t *encode_slow(uint8_t *p, const sdm_record *r, int64_t offset, int64_t timestamp) {
+  p = sdm_put_varlong(p, (int64_t)measure(r, offset, timestamp));
   *p++ = 0;
-  p = sdm_put_varlong(p, sdm_unzigzag(s->timestamp));
-  p = sdm_put_varlong(p, sdm_unzigzag(s->offset));
+  p = sdm_put_varlong(p, timestamp);
+  p = sdm_put_varlong(p, offset);
   p = sdm_put_varlong(p, r->key_size);
   if (r->key_size > 0) p = sdm_put_bytes(p, r->key, (size_t)r->key_size);
   p = sdm_put_varlong(p, r->value_size);
@@ -151,10 +139,10 @@ static uint8_t *encode_slow(uint8_t *p, const sdm_record *r, const shape *s) {
 }
 
 uint8_t *sdm_record_encode(uint8_t *p, const sdm_record *r, int64_t base_offset, int64_t base_timestamp) {
-  uint8_t *end = sdm_short_record_encode(p, r, (uint64_t)sub_wrapping(r->offset, base_offset), sub_wrapping(r->timestamp, base_timestamp));
+  int64_t timestamp = sub_wrapping(r->timestamp, base_timestamp), offset = sub_wrapping(r->offset, base_offset);
+  uint8_t *end = sdm_short_record_encode(p, r, (uint64_t)offset, timestamp);
   if (end) return end;
-  shape s = measure(r, base_offset, base_timestamp);
-  return encode_slow(p, r, &s);
+  return encode_slow(p, r, offset, timestamp);
 }
 
 int sdm_header_encode(sdm_buf *out, const sdm_header *h) {
