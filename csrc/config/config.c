@@ -191,11 +191,7 @@ int sdm_config_reset(sdm_config_set *set, const char *name) {
   const sdm_synonym *synonym = sdm_synonym_find(name);
   ptrdiff_t i = find(synonym ? synonym->config : name);
   if (i < 0) return SDM_MISUSE;
-  set->has[i] = set->inherited[i] = false;
-  set->integer[i] = 0;
-  set->number[i] = 0;
-  if (i == POLICY_SCRIPT) *set->policy_script = '\0';
-  if (i == RETENTION_GROUPS) sdm_group_names_parse("", set->retention_groups);
+  sdm_config_copy_row(set, &(sdm_config_set){0}, (size_t)i);
   return 0;
 }
 

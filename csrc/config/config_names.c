@@ -59,13 +59,8 @@ const sdm_synonym *sdm_synonym_find(const char *name) {
 }
 
 const char *sdm_synonym_nearest(const char *name) {
-  const char *nearest = NULL;
-  for (const sdm_synonym *s = SYNONYMS; s->name; s++) {
-    if (!sdm_name_resembles(name, s->name)) continue;
-    if (nearest) return NULL;
-    nearest = s->name;
-  }
-  return nearest;
+  size_t count = sizeof SYNONYMS / sizeof *SYNONYMS - 1;
+  return sdm_rule_nearest(SYNONYMS, sizeof *SYNONYMS, count, name);
 }
 
 static bool is_removed_in_kafka_4(const char *name) {

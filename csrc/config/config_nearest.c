@@ -38,10 +38,10 @@ bool sdm_name_resembles(const char *given, const char *name) {
   return !*given && !strchr(name, '.');
 }
 
-const char *sdm_rule_nearest(const sdm_rule *first, size_t stride, size_t count, const char *given) {
+const char *sdm_rule_nearest(const void *first, size_t stride, size_t count, const char *given) {
   const char *nearest = NULL;
   for (size_t i = 0; i < count; i++) {
-    const char *name = ((const sdm_rule *)(const void *)((const char *)first + i * stride))->name;
+    const char *name = *(const char *const *)(const void *)((const char *)first + i * stride);
     if (!sdm_name_resembles(given, name)) continue;
     if (nearest) return NULL;
     nearest = name;

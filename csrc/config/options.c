@@ -108,7 +108,7 @@ int sdm_options_get(const sdm_options *o, const char *name, int64_t *out) {
 
 static int refuse_unknown(const char *name) {
   if (sdm_config_explain_name("option", name) < 0) return SDM_MISUSE;
-  const char *nearest = sdm_rule_nearest(&OPTIONS[0].rule, sizeof *OPTIONS, COUNT, name);
+  const char *nearest = sdm_rule_nearest(OPTIONS, sizeof *OPTIONS, COUNT, name);
   if (!nearest) return sdm_fail(SDM_MISUSE, "option '%.80s': there is no store option of that name; see docs/configs.md", name);
   return sdm_fail(SDM_MISUSE, "option '%.80s': there is no store option of that name; did you mean '%s'?", name, nearest);
 }
