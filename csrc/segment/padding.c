@@ -16,16 +16,6 @@ int sdm_padding_drop(sdm_segment *s, int64_t position) {
   return rc < 0 ? rc : 1;
 }
 
-static int truncate_durably(sdm_segment *s, int64_t size) {
-  sdm_file *f;
-  int rc = sdm_segment_unshare(s);
-  if (rc == 0) rc = sdm_segment_file(s, SDM_FILE_LOG, &f);
-  if (rc == 0) rc = s->fs->truncate(f, size);
-  if (rc == 0) rc = s->fs->sync(f);
-  if (rc == 0) s->size = size;
-  return rc;
-}
-
 int sdm_padding_recover(sdm_segment *s, int64_t next_base) {
   sdm_scanner scan = {0};
   sdm_batch b;
@@ -36,7 +26,7 @@ int sdm_padding_recover(sdm_segment *s, int64_t next_base) {
   }
   if (rc == 1) rc = sdm_scan_zeros_follow(&scan);
   sdm_scanner_free(&scan);
-  if (rc == 1) rc = truncate_durably(s, scan.position);
+  if (rc == 1) rc = sdm_segment_truncate(s, scan.position);
   return rc == SDM_CORRUPT || rc == SDM_UNSUPPORTED ? 0 : rc;
 }
 

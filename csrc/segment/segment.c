@@ -400,6 +400,16 @@ int sdm_segment_unshare(sdm_segment *s) {
   return rc;
 }
 
+int sdm_segment_truncate(sdm_segment *s, int64_t size) {
+  sdm_file *f;
+  int rc = sdm_segment_unshare(s);
+  if (rc == 0) rc = sdm_segment_file(s, SDM_FILE_LOG, &f);
+  if (rc == 0) rc = s->fs->truncate(f, size);
+  if (rc == 0) rc = s->fs->sync(f);
+  if (rc == 0) s->size = size;
+  return rc;
+}
+
 int sdm_segment_write_anew(sdm_segment *s) {
   enum { BLOCK = 1 << 20 };
   sdm_file *f;

@@ -123,6 +123,7 @@ bool sdm_segment_lookup_time(sdm_segment *s, int64_t timestamp, sdm_timeindex_en
 
 /* Where another name leads to its .log as well, as a backup's does, it gets a copy of its own, durably: before it is cut or written to. */
 int sdm_segment_unshare(sdm_segment *s);
+int sdm_segment_truncate(sdm_segment *s, int64_t size);    /* unshares, truncates and syncs */
 
 /* A sync that failed may have dropped what it was to save, and the next one would not tell: what memory still has of the segment is written once more
 ** and synced, before anything is said to be durable. */

@@ -116,14 +116,11 @@ static int64_t written_size(const recovery *r, const sdm_segment *s) {
 }
 
 static int cut(recovery *r, sdm_segment *s, int64_t position) {
-  sdm_file *f;
+  int64_t excess = s->size - position;
   r->padding = sdm_padding_size(s, position, written_size(r, s));
-  int rc = sdm_segment_unshare(s);
-  if (rc == 0 && (rc = sdm_segment_file(s, SDM_FILE_LOG, &f)) == 0) rc = r->log->fs->truncate(f, position);
-  if (rc == 0) rc = r->log->fs->sync(f);   /* for good, as in a roll */
+  int rc = sdm_segment_truncate(s, position);   /* for good, as in a roll */
   if (rc < 0) return rc;
-  r->truncated += s->size - position;
-  s->size = position;
+  r->truncated += excess;
   return 0;
 }
 
