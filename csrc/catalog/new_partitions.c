@@ -56,9 +56,8 @@ int sdm_new_partitions_undo(sdm_store *s, sdm_new_partitions *n, int rc) {
   sdm_failure why = {0};
   sdm_failure_note(&why, rc);
   for (int32_t i = 0; i < n->count; i++) sdm_folder_remove(s, n->logs[i]->dir);
-  for (int32_t i = 0; i < n->count; i++) sdm_log_unref(n->logs[i]);
+  sdm_logs_unref(n->logs, (size_t)n->count);
   drop_leftovers(s);
-  sdm_free(n->logs);
   *n = (sdm_new_partitions){0};
   return sdm_failure_tell(&why);
 }

@@ -140,10 +140,9 @@ static void push_clock(lua_State *L, int index) {
 /* From the store, argument 1, to the topic on top. */
 void sdml_copy_clock(lua_State *L) {
   sdml_getcompanion(L, -1);
-  sdml_getcompanion(L, 1);
-  lua_rawgeti(L, -1, SDML_CLOCK);
-  lua_rawseti(L, -3, SDML_CLOCK);
-  lua_pop(L, 2);
+  push_clock(L, 1);
+  lua_rawseti(L, -2, SDML_CLOCK);
+  lua_pop(L, 1);
 }
 
 /* Takes what the clock returned off the stack; false, with the message in its place, when it is no time. */

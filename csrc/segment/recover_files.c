@@ -24,7 +24,6 @@ typedef struct folder {
 typedef struct entry {
   int64_t base;
   sdm_file_kind kind;
-  const char *suffix;                    /* "" for a plain file, ".swap", ... */
 } entry;
 
 static int list(folder *d) {
@@ -156,7 +155,7 @@ static int drop_orphans(folder *d, int64_t **bases, size_t *count) {
   if (!*bases) return sdm_no_memory();
   for (size_t i = 0; rc == 0 && i < d->names.count; i++) {
     entry e;
-    if (sdm_segment_name_decode(d->names.items[i], &e.base, &e.kind, &e.suffix) < 0 || *e.suffix) continue;
+    if (!sdm_segment_name_has_suffix(d->names.items[i], "", &e.base, &e.kind)) continue;
     if (e.kind != SDM_FILE_LOG && has_log_beside(d, i)) continue;
     if (seems_lost(d, &e, *count)) rc = stand_in(d, e.base);
     if (rc == 1 || e.kind == SDM_FILE_LOG) (*bases)[(*count)++] = e.base;
@@ -204,7 +203,7 @@ static int finish_deletions(folder *d) {
   int rc = list(d);
   for (size_t i = 0; rc == 0 && i < d->names.count; i++) {
     entry e;
-    if (sdm_segment_name_decode(d->names.items[i], &e.base, &e.kind, &e.suffix) < 0 || e.kind != SDM_FILE_LOG || strcmp(e.suffix, ".deleted") != 0) continue;
+    if (!sdm_segment_name_has_suffix(d->names.items[i], ".deleted", &e.base, &e.kind) || e.kind != SDM_FILE_LOG) continue;
     if (!has(d, e.base, "log")) rc = sdm_segment_rename(d->fs, d->dir, e.base, "", ".deleted");
   }
   return rc;

@@ -21,9 +21,8 @@ static bool is_of_later_segment(const sdm_segment *s, const sdm_digest *d) {
   for (size_t i = 0; rc == 0 && !is_later && i < names.count; i++) {
     int64_t base;
     sdm_file_kind kind;
-    const char *suffix;
-    if (sdm_segment_name_decode(names.items[i], &base, &kind, &suffix) < 0) continue;
-    is_later = kind == SDM_FILE_LOG && !*suffix && base > s->base_offset && base < d->next_offset;
+    if (!sdm_segment_name_has_suffix(names.items[i], "", &base, &kind)) continue;
+    is_later = kind == SDM_FILE_LOG && base > s->base_offset && base < d->next_offset;
   }
   sdm_names_clear(&names);
   return is_later;

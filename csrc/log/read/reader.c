@@ -103,9 +103,7 @@ void sdm_reader_release(sdm_reader *r) {
 
 void sdm_reader_close(sdm_reader *r) {
   if (!r) return;
-  leave_segment(r);
-  sdm_scanner_free(&r->scan);
-  sdm_buf_free(&r->plain);
+  sdm_reader_release(r);
   sdm_free(r->stage);
   sdm_transactions_unref(r->transactions);
   if (r->filter.free) r->filter.free(r->filter.context);
