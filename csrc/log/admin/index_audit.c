@@ -47,34 +47,34 @@ static void advance(sdm_index_audit *x, int i) { x->cursors[i].position += kinds
 
 /* ---- one entry against one batch: 1: it is passed. 0: it is of a later one. ---- */
 
-static int hold_offset(sdm_index_audit *x, const uint8_t *entry, const sdm_batch *b, int64_t position, bool lost) {
+static int hold_offset(sdm_index_audit *x, const uint8_t *entry, const sdm_batch *b, int64_t position) {
   sdm_index_entry e;
   int64_t last = sdm_batch_last_offset(b);
   sdm_index_decode(entry, x->segment->base_offset, &e);
   if (e.position > position) return 0;
-  if (e.position < position && lost && e.position > 0) return 1;
+  if (e.position < position && x->damaged && e.position > 0) return 1;
   if (e.position < position || position == 0) return wrong(x, OFFSETS, "points to a position at which no batch begins");
   if (e.offset < last || (x->ours && e.offset != last)) return wrong(x, OFFSETS, "does not match the offset of its batch");
   return 1;
 }
 
-static int hold_time(sdm_index_audit *x, const uint8_t *entry, const sdm_batch *b, bool lost) {
+static int hold_time(sdm_index_audit *x, const uint8_t *entry, const sdm_batch *b) {
   sdm_timeindex_entry e;
   int64_t last = sdm_batch_last_offset(b);
   sdm_timeindex_decode(entry, x->segment->base_offset, &e);
   if (e.offset > last) return 0;
-  if (e.offset < b->base_offset && lost) return 1;
+  if (e.offset < b->base_offset && x->damaged) return 1;
   if (e.offset < b->base_offset || (x->ours && e.offset != last)) return wrong(x, TIMES, "points to an offset at which no batch ends");
   if (e.timestamp != b->max_timestamp) return wrong(x, TIMES, "does not match the timestamp of its batch");
   if (e.timestamp < x->max_timestamp) return wrong(x, TIMES, "has a timestamp below that of an earlier batch");
   return 1;
 }
 
-static int hold_transaction(sdm_index_audit *x, const uint8_t *entry, const sdm_batch *b, bool lost) {
+static int hold_transaction(sdm_index_audit *x, const uint8_t *entry, const sdm_batch *b) {
   sdm_txnindex_entry e;
   if (!sdm_txnindex_decode(entry, &e)) return wrong(x, TRANSACTIONS, "has an unknown version");
   if (e.last > sdm_batch_last_offset(b)) return 0;
-  if (e.last < b->base_offset && lost) return 1;
+  if (e.last < b->base_offset && x->damaged) return 1;
   if (e.last < b->base_offset || !sdm_batch_is(b, SDM_ATTR_CONTROL) || e.producer_id != b->producer_id || e.first > e.last) {
     return wrong(x, TRANSACTIONS, "names a transaction that does not end there");
   }
@@ -82,8 +82,7 @@ static int hold_transaction(sdm_index_audit *x, const uint8_t *entry, const sdm_
 }
 
 static int hold(sdm_index_audit *x, int i, const uint8_t *entry, const sdm_batch *b, int64_t position) {
-  bool lost = x->damaged;
-  return i == OFFSETS ? hold_offset(x, entry, b, position, lost) : i == TIMES ? hold_time(x, entry, b, lost) : hold_transaction(x, entry, b, lost);
+  return i == OFFSETS ? hold_offset(x, entry, b, position) : i == TIMES ? hold_time(x, entry, b) : hold_transaction(x, entry, b);
 }
 
 int sdm_index_audit_batch(sdm_index_audit *x, const sdm_batch *b, int64_t position) {
