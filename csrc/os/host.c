@@ -125,3 +125,5 @@ uint64_t sdm_path_stamp(const char *path) {
   uint64_t changed_ns = (uint64_t)s.st_ctim.tv_sec * 1000000000 + (uint64_t)s.st_ctim.tv_nsec;
   return changed_ns + s.st_ino + (uint64_t)s.st_size;
 }
+
+void sdm_exec(const char **words) { execvp(words[0], (char **)(uintptr_t)words); }

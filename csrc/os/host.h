@@ -41,4 +41,7 @@ size_t sdm_descriptors(void);
 void *sdm_pages_alloc(size_t size);
 void sdm_pages_free(void *p, size_t size);
 
+/* Replaces the program. It returns only after a failure, which is in errno. */
+void sdm_exec(const char **words);
+
 #endif
