@@ -72,11 +72,13 @@ describe("a standby that takes over", function()
     assert.same({ 1, 2 }, { commands.committed "s", commands.committed "other" })
   end)
 
-  it("exits if the script no longer compiles", function()
+  it("keeps its text, with a warning, if the script no longer compiles", function()
     start_both "--standby"
     commands.write "return {"
     first:stop()
-    assert.matches("s.lua:1:.*status 1\n", second:await "^status")
+    assert.matches("warning: s.lua:1:", second:await "the text that was loaded")
+    assert(input:put("b", "2"))
+    second:await "^2: old script"
   end)
 
   it("keeps the text of a script whose file is gone", function()
