@@ -118,6 +118,92 @@ describe("a failed edit", function()
     end)
   end
 
+  local REPETITIONS = {
+    ["a rewrite of their file"] = function(load)
+      for _ = 1, 8 do load() end
+    end,
+    ["many versions"] = function()
+      for _ = 1, 150 do put("plans", { basic = { limit = 1 } }) end
+    end,
+    ["a new deadline"] = function()
+      assert(store:kv "plans":put("basic", '{"limit":1}', { ttl = 3600000 }))
+    end,
+    ["the loss of their file"] = function(load)
+      load()
+      assert(store:close())
+      assert(os.execute("rm " .. fixture.path .. "/*.shared"))
+      store = assert(require("sediment").open(fixture.path))
+      fixture.store, require("job.fixture").store = store, store
+    end,
+  }
+
+  for name, repeat_values in pairs(REPETITIONS) do
+    it("keeps the rows whose unchanged inputs are hidden by " .. name, function()
+      local function load()
+        for i = 1, 120 do put("wide", { ["k" .. i] = ("x"):rep(2000) }) end
+      end
+      local function views(member)
+        local function copy(_, view) return view:get("plans", "basic") end
+        local function collect(plan, view) view:emit(view.key, plan) end
+        return {
+          u = map("wide", copy, "plans"),
+          v = map("wide", function(...) return copy(...)[member] + 0 end, "plans"),
+          w = map("u", function(plan) return plan[member] + 0 end),
+          x = { from = "u", collect = collect, reduce = function(l) return l[1][member] + 0 end },
+        }
+      end
+      load()
+      put("plans", { basic = { limit = 1 } })
+      build(views "limit", 1)
+      local expected = rows "v"
+      for _ = 1, 2 do
+        repeat_values(load)
+        fails(views "typo")
+        assert.same({ expected, expected, expected }, { rows "v", rows "w", rows "x" })
+      end
+      repeat_values(load)
+      put("wide", { k7 = false })
+      expected.k7 = nil
+      fails(views "typo")
+      assert.same({ expected, expected, expected }, { rows "v", rows "w", rows "x" })
+      assert(build(views "limit", 3).complete and store:close())
+    end)
+  end
+
+  it("removes a kept row once a row that it has missed is inserted", function()
+    local function views(f)
+      local function check(_, view) return view:get("bans", view.key) and f() or 1 end
+      return { v = map("players", check, "bans"), w = map("players", f) }
+    end
+    put("bans", {})
+    build(views(os.clock), 1)
+    put("bans", { a = true })
+    fails(views(error))
+    assert.equal("b c", keys "v")
+  end)
+
+  it("passes deletions on through a view that --from earliest has given new keys", function()
+    build({ teams = teams(team_of), v = map("teams", same) }, 1)
+    put("players", { a = false })
+    local views = { teams = teams(function(p) return p.team:lower() end), v = map("teams", error) }
+    assert.is_nil(fixture.drain(fixture.script(views, 2), { from = "earliest" }))
+    assert.equal("BLUE GREEN", keys "v")
+    put("players", { b = false })
+    fails(views)
+    assert.equal("GREEN", keys "v")
+  end)
+
+  it("is not one that renames views with an old bad row", function()
+    local function views(first, second)
+      return {
+        [first] = map("players", same), [second] = map(first, needs_points), v = map(second, same),
+      }
+    end
+    build(views("t", "u"), 1)
+    assert(build(views("t", "u2"), 2).complete)
+    assert(build(views("t3", "u3"), 3).complete)
+  end)
+
   it("keeps a row that is written again with its members in another order", function()
     assert(store:kv "players":put("a", '{"team":"RED","points":1}'))
     build({ v = map("players", team_of) }, 1)
@@ -296,6 +382,23 @@ describe("a function that needs its host", function()
       assert.same({ before, commits }, { rows "v", store:group "g".offsets })
     end)
   end
+
+  it("is found by --from earliest over several calls of run(0)", function()
+    local calls = 0
+    local views = { v = map("rows", function(n)
+      calls = calls + 1
+      if not has_host then require("sediment.core").sleep_ms(25) end
+      return hosted(n)
+    end) }
+    build(views, 1)
+    has_host, calls = false, 0
+    local job = assert(store:job(fixture.script(views, 1), { from = "earliest" }))
+    assert(job:run(0))
+    assert.equal(1, calls)
+    assert.matches("would empty", (select(2, job:wait())))
+    job:close()
+    assert.same({ 2, { a = 1, b = 2 } }, { calls, rows "v" })
+  end)
 
   it("empties no view through a new one, or through one that the edit changes", function()
     build({ u = map("rows", same), v = map("u", same) }, 1)

@@ -20,7 +20,7 @@ typedef struct pin {
   bool is_expiring;
   bool is_abridged; /* the heap lacks some of the changes that follow */
   bool is_blurred;  /* table/span.h */
-  uint64_t sequence;
+  uint64_t sequence, copied; /* of the file's state */
   uint64_t end; /* of the heap; the records from the positions below on come after it */
   sdm_table_partition partitions[];
 } pin;
@@ -54,6 +54,7 @@ static int capture(pin *p) {
     if (rc != 0) return rc;
     p->sequence = sdm_table_published_sequence(&before);
     p->is_blurred = before.is_blurred;
+    p->copied = before.copied;
     p->is_abridged = before.span.is_inherited;
     p->end = visible_end(f, &before);
     for (uint32_t i = 0; rc == 0 && i < f->header.partitions; i++) {
@@ -200,7 +201,8 @@ static int pin_next(lua_State *L) {
   return 1;
 }
 
-/* pin:find(key [, steps]) -> the file's present entry, or an earlier one, as push_entry | nil */
+/* pin:find(key [, steps]) -> the file's present entry, or an earlier one, as push_entry | nil
+**   -> false if a build or rewrite may have dropped that earlier entry */
 static int pin_find(lua_State *L) {
   size_t size;
   const char *key = luaL_checklstring(L, 2, &size);
@@ -208,6 +210,7 @@ static int pin_find(lua_State *L) {
   sdm_table_entry e;
   int rc = sdm_table_lookup(p->file, key, size, &e);
   for (lua_Integer steps = lua_tointeger(L, 3); rc == 1 && steps > 0; steps--) {
+    if (e.previous == SDM_TABLE_NONE && e.position < p->copied) return sdml_false(L);
     rc = e.previous != SDM_TABLE_NONE && sdm_table_entry_at(p->file, e.previous, &e) == 0;
   }
   return rc == 1 ? push_entry(L, p, &e) : rc == 0 ? 0 : sdml_false(L);

@@ -1,5 +1,6 @@
 -- `--from earliest` accepts failures, so it first checks that they would empty no view. A script
 -- that needs its host, such as one that calls `ngx`, fails on every row in the command.
+local RESTART = require("sediment.job.commit").RESTART
 local calls = require "sediment.job.view.call"
 local errors = require "sediment.base.errors"
 local groups = require "sediment.job.view.groups"
@@ -10,23 +11,31 @@ local repair = {}
 local WOULD_EMPTY = "%s\n  in view %s\n  no row has a result, so this start would empty " ..
   "a view; nothing was changed"
 
+-- A plain program's `run` must return in time, so the next run continues the trials.
+local function pause_if_due(job)
+  job.pace()
+  if job.run.now() < job.run.return_at then return end
+  job.run.is_script_current, job.run.trials = true, job.run.options.trials
+  errors.fail(RESTART, "the check of the views continues")
+end
+
 -- Returns a failure if all rows fail, or if one newly fails and none has a result.
-local function total_failure(view)
-  local call, first, is_tried, has_succeeded = view.call, nil, {}, false
-  for id, text in view.source.real:range() do
+local function total_failure(view, trial)
+  local call, is_tried = view.call, trial.groups
+  for id, text in view.source.real:range { after = trial.after } do
     local facts = calls.run(call, id, view.source:read(id, text))
     if call.value then return nil end
     for key in pairs(memo.result_keys(facts)) do
       if not view.reduce then return nil end
       is_tried[key] = is_tried[key] or groups.try_reduce(view, key, call.kept[memo.members(key)])
       if not is_tried[key] then return nil end
-      first = first or is_tried[key]
+      trial.new = trial.new or is_tried[key]
     end
-    if not view.memo:get(memo.FAILED .. "row/" .. id) then first = first or call.failure end
-    has_succeeded = has_succeeded or not call.failure
-    view.job.pace()
+    if not view.memo:get(memo.FAILED .. "row/" .. id) then trial.new = trial.new or call.failure end
+    trial.of_all, trial.after = trial.of_all ~= false and call.failure or false, id
+    pause_if_due(view.job)
   end
-  return first or not has_succeeded and call.failure
+  return trial.new or trial.of_all
 end
 
 local function has_rows_at_stake(view)
@@ -52,9 +61,11 @@ end
 ---@param job sediment.view.job
 ---@return table<sediment.view, boolean>
 function repair.check(job)
-  local repaired = {}
-  for _, view in ipairs(job.views) do
-    local failure = has_rows_at_stake(view) and total_failure(view)
+  local repaired, trials = {}, job.run.options.trials or {}
+  job.run.options.trials = trials
+  for i, view in ipairs(job.views) do
+    trials[i] = trials[i] or { groups = {} }
+    local failure = has_rows_at_stake(view) and total_failure(view, trials[i])
     if failure and has_present_inputs(view) then
       job.run.has_lasting_failure = true
       errors.fail("script", WOULD_EMPTY, failure, view.name)
