@@ -193,6 +193,14 @@ describe("a failed edit", function()
     assert.equal("GREEN", keys "v")
   end)
 
+  it("passes a deletion to the row that an earlier failed edit has left as a map's", function()
+    build({ v = teams(team_of) }, 1)
+    fails { v = map("players", needs_points) }
+    put("players", { a = false })
+    fixture.fails("script", "would remove", fixture.script({ v = teams(error) }, 3))
+    assert.equal("BLUE GREEN c", keys "v")
+  end)
+
   it("is not one that renames views with an old bad row", function()
     local function views(first, second)
       return {
