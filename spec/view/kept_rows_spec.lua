@@ -196,9 +196,10 @@ describe("a failed edit", function()
   it("passes a deletion to the row that an earlier failed edit has left as a map's", function()
     build({ v = teams(team_of) }, 1)
     fails { v = map("players", needs_points) }
+    assert.equal("BLUE GREEN RED a", keys "v")
     put("players", { a = false })
     fixture.fails("script", "would remove", fixture.script({ v = teams(error) }, 3))
-    assert.equal("BLUE GREEN c", keys "v")
+    assert.equal("BLUE GREEN", keys "v")
   end)
 
   it("is not one that renames views with an old bad row", function()
