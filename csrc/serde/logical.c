@@ -2,16 +2,9 @@
 
 #include <string.h>
 
-enum { GROUP = 1000000000, GROUP_DIGITS = 9, DAY_SECONDS = 86400 };
+#include "serde/spelling.h"
 
-/* Writes at least `width` digits. */
-static char *put_digits(char *out, uint64_t n, int width) {
-  char digits[20];
-  int count = 0;
-  for (; n > 0 || count < width; n /= 10) digits[count++] = (char)('0' + n % 10);
-  while (count > 0) *out++ = digits[--count];
-  return out;
-}
+enum { GROUP = 1000000000, GROUP_DIGITS = 9, DAY_SECONDS = 86400 };
 
 static uint64_t magnitude(int64_t n) { return n < 0 ? 0 - (uint64_t)n : (uint64_t)n; }
 
@@ -40,8 +33,8 @@ size_t sdm_decimal_text(char *out, const uint8_t *bytes, size_t size, int64_t sc
 
   char *start = out + (flip != 0), *p = start;
   if (flip) *out = '-';
-  p = put_digits(p, count > 0 ? groups[count - 1] : 0, 1);
-  for (size_t i = count; i > 1; i--) p = put_digits(p, groups[i - 2], GROUP_DIGITS);
+  p = sdm_spell_padded(p, count > 0 ? groups[count - 1] : 0, 1);
+  for (size_t i = count; i > 1; i--) p = sdm_spell_padded(p, groups[i - 2], GROUP_DIGITS);
   size_t digits = (size_t)(p - start), places = (size_t)magnitude(scale);
   if (scale <= 0) {
     if (count == 0) places = 0;
@@ -67,20 +60,20 @@ static char *put_date(char *out, int64_t days) {
   month += month < 10 ? 3 : -9;
   year += era * 400 + (month <= 2);
   if (year < 0 || year > 9999) *out++ = year < 0 ? '-' : '+';
-  out = put_digits(out, magnitude(year), 4);
+  out = sdm_spell_padded(out, magnitude(year), 4);
   *out++ = '-';
-  out = put_digits(out, (uint64_t)month, 2);
+  out = sdm_spell_padded(out, (uint64_t)month, 2);
   *out++ = '-';
-  return put_digits(out, (uint64_t)day, 2);
+  return sdm_spell_padded(out, (uint64_t)day, 2);
 }
 
 static char *put_time(char *out, uint64_t units, uint64_t per_second) {
   uint64_t seconds = units / per_second, fraction = units % per_second;
-  out = put_digits(out, seconds / 3600, 2);
+  out = sdm_spell_padded(out, seconds / 3600, 2);
   *out++ = ':';
-  out = put_digits(out, seconds / 60 % 60, 2);
+  out = sdm_spell_padded(out, seconds / 60 % 60, 2);
   *out++ = ':';
-  out = put_digits(out, seconds % 60, 2);
+  out = sdm_spell_padded(out, seconds % 60, 2);
   if (fraction > 0) *out++ = '.';
   for (uint64_t unit = per_second / 10; fraction > 0; fraction %= unit, unit /= 10)
     *out++ = (char)('0' + fraction / unit);

@@ -10,14 +10,15 @@ enum { EXACT_DIGITS = 15 };
 static const double TENS[] = {1e0, 1e1, 1e2,  1e3,  1e4,  1e5,  1e6,  1e7,
                               1e8, 1e9, 1e10, 1e11, 1e12, 1e13, 1e14, 1e15};
 
-char *sdm_spell_unsigned(char *out, uint64_t n) {
+char *sdm_spell_padded(char *out, uint64_t n, int width) {
   char digits[20];
   int count = 0;
-  do digits[count++] = (char)('0' + n % 10);
-  while ((n /= 10) > 0);
+  for (; n > 0 || count < width; n /= 10) digits[count++] = (char)('0' + n % 10);
   while (count > 0) *out++ = digits[--count];
   return out;
 }
+
+char *sdm_spell_unsigned(char *out, uint64_t n) { return sdm_spell_padded(out, n, 1); }
 
 char *sdm_spell_signed(char *out, int64_t n) {
   if (n < 0) *out++ = '-';

@@ -49,12 +49,10 @@ local function begin_flush(reports, p, topic, offset, partition)
 end
 
 -- What close does not wait for any more. It is in the log.
-local function give_up(reports)
+function async.give_up(reports)
   local flushes = reports.flushes
   while flushes.first <= flushes.last do settle_flushed(reports, flushes[flushes.first], nil, "the store was closed", "io") end
 end
-
-async.give_up = give_up
 
 -- --------------------------------------------------------------------------------------------------------------------------------- calls
 

@@ -196,12 +196,6 @@ local function own(self, topics)
   return out
 end
 
--- The file's text and its token.
-local function read(roster)
-  local text, token, code = roster:read()
-  return must(text, token, code), token
-end
-
 local function write_if_changed(self, roster, text, members, topics)
   local changed = encode(self.name, members, topics)
   if changed ~= text then self.token = must(roster:write(changed)) end
@@ -210,7 +204,7 @@ end
 
 local function take_part(self, roster)
   local text
-  text, self.token = read(roster)
+  text, self.token = errors.must_all(roster:read())
   local members, before = decode(self.name, text)
   if not find(members, self.id) then self.slot = nil end         -- of another file, which is gone
   local alive = living(self, roster, members)
@@ -285,7 +279,7 @@ end
 -- What is this one's as of now; under the lock.
 local function owned_now(self, roster)
   if must(roster:token()) == self.token then return self.assignment end
-  local members, topics = decode(self.name, (read(roster)))
+  local members, topics = decode(self.name, must(roster:read()))
   return find(members, self.id) and own(self, topics) or {}
 end
 
@@ -306,7 +300,7 @@ local function count_owners(owners)
 end
 
 local function say_good_bye(self, roster)
-  local text = read(roster)
+  local text = must(roster:read())
   local members, before = decode(self.name, text)
   local at = find(members, self.id)
   if at then table.remove(members, at) end
@@ -330,7 +324,7 @@ end
 
 -- How many live, under the lock: by what is written, or, where that is nothing, by all slots that somebody may hold.
 local function count_living(self, roster)
-  local members = decode(self.name, (read(roster)))
+  local members = decode(self.name, must(roster:read()))
   if #members == 0 then return must(core.roster_probe(self.store, self.name, 0, group.MOST - 1)) end
   local alive = living(self, roster, members)
   return #alive, alive

@@ -156,8 +156,7 @@ end
 
 --- Where a partition begins and ends; with `ms`, one try that takes no longer.
 function Places:bounds(topic, p, ms)
-  local start, log_end, code = core.bounds(self:topic(topic), p, ms)
-  return must(start, log_end, code), log_end
+  return errors.must_all(core.bounds(self:topic(topic), p, ms))
 end
 
 --- The handle of a topic.

@@ -126,10 +126,8 @@ end
 
 local function try_lock(self, role, store, name)
   if self.locks[role] then return true end
-  local lock, message, code = core.checkpoint_open(store, name)
-  if code == "busy" then return false end
-  self.locks[role] = must(lock, message, code)
-  return true
+  self.locks[role] = errors.unless("busy", core.checkpoint_open, store, name)
+  return self.locks[role] ~= nil
 end
 
 local function target_lock_name(settings)
