@@ -1,6 +1,8 @@
 -- What a failed edit of views has stored. See write_failed_edit.lua.
 local disk = require "disk"
 local logged = require "logged"
+local releases = require "releases"
+local scripts = require "scripts"
 local support = require "support"
 
 describe("a stored edit that has failed", function()
@@ -31,4 +33,30 @@ describe("a stored edit that has failed", function()
     assert(memo:get "hall" and job:wait() and job:close())
     assert.same({ "1198" }, { store:kv "all":get "all", (memo:get "hall") })
   end)
+end)
+
+-- See write_tentative_edit.lua.
+describe("a stored edit with a tentative change", function()
+  local EXTRACT = "tar --warning=no-timestamp -xzSf spec/compat/data/tentative-5.tar.gz -C '%s'"
+  local RUN = "eval \"$(sh '%s/tools/env.sh' %s)\"; cd '%s' && '%s/bin/sediment' run -q" ..
+    " league.lua --store store 2>&1"
+  after_each(support.cleanup)
+
+  for _, name in ipairs { "main", "0.7.0" } do
+    it("is finished by " .. name, function()
+      local tree = name == "main" and scripts.root or releases.build(releases.COMMITS[name])
+      if not tree then return pending "needs 0.7.0 in the git history" end
+      local directory = support.foreign()
+      assert.equal(0, disk.run(EXTRACT:format(directory)))
+      local store = support.open(directory .. "store")
+      local memo, doubled = assert(store:kv "points.memo"), assert(store:kv "doubled")
+      assert.same({ "", "?", "24" }, { memo:get "k", memo:get "ua", (doubled:get "all") })
+      for _, each in ipairs { tree, scripts.root } do
+        assert.equal("", scripts.shell(RUN:format(each, disk.lua(), directory, each)))
+        assert.same({ 2, "10", "14" }, { doubled:count(), doubled:get "a", (doubled:get "b") })
+        assert.is_true(store:group "league".views.complete)
+      end
+      if name == "main" then assert.is_nil(memo:get "k" or memo:get "ua") end
+    end)
+  end
 end)

@@ -62,6 +62,8 @@ done
 [ ! -d "$checkout/lua/sediment/job/view" ] || generate "views-$version" write_views closed
 [ ! -e "$checkout/lua/sediment/job/view/edits.lua" ] ||
     generate "rejected-$version" write_failed_edit closed
+! grep -qs WAS_MAP "$checkout/lua/sediment/job/view/memo.lua" ||
+    generate "tentative-$version" write_tentative_edit closed
 [ ! -e "$checkout/lua/sediment/job/commit/summaries.lua" ] ||
     generate "summary-$version" write_summary closed
 [ ! -e "$checkout/lua/sediment/job/window/mirrors.lua" ] ||
