@@ -9,7 +9,7 @@
 enum { SDM_SPELLING_ROOM = 40 };
 
 char *sdm_spell_unsigned(char *out, uint64_t n);
-char *sdm_spell_padded(char *out, uint64_t n, int width); /* at least `width` digits, from 1 to 20 */
+char *sdm_spell_padded(char *out, uint64_t n, int width); /* at least `width` digits, 1 to 20 */
 char *sdm_spell_signed(char *out, int64_t n);
 
 /* Short text that reads back as the same finite double, or float. */

@@ -170,6 +170,31 @@ describe("a failed edit", function()
     end)
   end
 
+  it("applies a revocation that succeeds, although a rewrite hides the earlier value", function()
+    local function auth(p, view) return p.team and view:get("u", "c") end
+    build({ u = map("players", same), v = map("players", auth, "u") }, 1)
+    local views = { u = map("players", error), v = map("players", auth, "u") }
+    fails(views)
+    put("players", { a = { points = 0 }, b = false })
+    put("players", { b = { points = 0 } })
+    for i = 1, 300 do put("players", { ["k" .. i] = { points = 0 } }) end
+    fails(views)
+    assert.equal("c", keys "v")
+    assert.is_nil(rows("u").b)
+  end)
+
+  it("removes a stray of a view that has no completed results to keep", function()
+    local views = { u = map("players", same) }
+    build(views, 1)
+    views.u = map("players", error)
+    views.v = teams(function(player)
+      put("v", { stray = 1 })
+      return player.team
+    end)
+    fails(views)
+    assert.is_nil(rows("v").stray)
+  end)
+
   it("removes a kept row once a row that it has missed is inserted", function()
     local function views(f)
       local function check(_, view) return view:get("bans", view.key) and f() or 1 end

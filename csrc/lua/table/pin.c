@@ -18,8 +18,8 @@ typedef struct pin {
   sdm_table_file *file; /* NULL once it is closed */
   bool is_pushing;      /* a finalizer that runs meanwhile must not unmap the bytes */
   bool is_expiring;
-  bool is_abridged; /* the heap lacks some of the changes that follow */
-  bool is_blurred;  /* table/span.h */
+  bool is_abridged;          /* the heap lacks some of the changes that follow */
+  bool is_blurred;           /* table/span.h */
   uint64_t sequence, copied; /* of the file's state */
   uint64_t end; /* of the heap; the records from the positions below on come after it */
   sdm_table_partition partitions[];
