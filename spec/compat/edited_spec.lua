@@ -17,13 +17,7 @@ local SCRIPT = [[
 
 local directory
 
--- Returns the messages of a command of that checkout.
-local function sediment(tree, words)
-  local command = "eval \"$(sh '%s/tools/env.sh' %s)\"; cd '%s' && '%s/bin/sediment' %s" ..
-    " --store store 2>&1"
-  local output = scripts.shell(command:format(tree, disk.lua(), directory, tree, words))
-  return releases.ignore_age(output)
-end
+local function sediment(tree, words) return (releases.sediment(tree, directory, words)) end
 
 local function after_loss(tree, name)
   sediment(scripts.root, "topics --delete " .. name)

@@ -38,8 +38,6 @@ end)
 -- See write_tentative_edit.lua.
 describe("a stored edit with a tentative change", function()
   local EXTRACT = "tar --warning=no-timestamp -xzSf spec/compat/data/tentative-5.tar.gz -C '%s'"
-  local RUN = "eval \"$(sh '%s/tools/env.sh' %s)\"; cd '%s' && '%s/bin/sediment' run -q" ..
-    " league.lua --store store 2>&1"
   after_each(support.cleanup)
 
   for _, name in ipairs { "main", "0.7.0" } do
@@ -52,8 +50,7 @@ describe("a stored edit with a tentative change", function()
       local memo, doubled = assert(store:kv "points.memo"), assert(store:kv "doubled")
       assert.same({ "", "?", "24" }, { memo:get "k", memo:get "ua", (doubled:get "all") })
       for _, each in ipairs { tree, scripts.root } do
-        local output = scripts.shell(RUN:format(each, disk.lua(), directory, each))
-        assert.equal("", releases.ignore_age(output))
+        assert.same({ "", 0 }, { releases.sediment(each, directory, "run -q league.lua") })
         assert.same({ 2, "10", "14" }, { doubled:count(), doubled:get "a", (doubled:get "b") })
         assert.is_true(store:group "league".views.complete)
       end

@@ -6,12 +6,7 @@ local support = require "support"
 
 local directory, store, users
 
--- Returns the messages of a run by that checkout.
-local function run(tree)
-  local command = "eval \"$(sh '%s/tools/env.sh' %s)\"; cd '%s' && '%s/bin/sediment' run -q" ..
-    " count.lua --store store 2>&1"
-  return releases.ignore_age(scripts.shell(command:format(tree, disk.lua(), directory, tree)))
-end
+local function run(tree) return (releases.sediment(tree, directory, "run -q count.lua")) end
 
 local function miss_deletions()
   assert(users:append("a", nil) and users:append("b", nil) and users:append("d", "x"))

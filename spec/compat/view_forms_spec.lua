@@ -5,12 +5,11 @@ local releases = require "releases"
 local scripts = require "scripts"
 local support = require "support"
 
-local RUN = "eval \"$(sh '%s/tools/env.sh' %s)\"; cd '%s' && '%s/bin/sediment' run -q" ..
-  " %s --store store 2>&1; echo $?"
 local VIEW = 'v = { from = "t", with = { "u" }, sum = function(n, view) view:emit("k", %s) end }'
 
 local function run(tree, directory, file)
-  return releases.ignore_age(scripts.shell(RUN:format(tree, disk.lua(), directory, tree, file)))
+  local messages, status = releases.sediment(tree, directory, "run -q " .. file)
+  return messages .. status
 end
 
 describe("stored views with the new forms", function()

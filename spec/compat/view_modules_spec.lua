@@ -6,15 +6,14 @@ local scripts = require "scripts"
 local support = require "support"
 
 local EXTRACT = "tar --warning=no-timestamp -xzSf spec/compat/data/modules-5.tar.gz -C '%s'"
-local RUN = "eval \"$(sh '%s/tools/env.sh' %s)\"; cd '%s' && '%s/bin/sediment' run -q" ..
-  " gross.lua --store store 2>&1; echo $?"
 
 describe("stored views of a script with a module", function()
   local new, old = scripts.root, releases.build(releases.COMMITS["0.7.0"])
   if not old then return pending "needs 0.7.0 in the git history" end
   local directory, store
 
-  local function run(tree) return scripts.shell(RUN:format(tree, disk.lua(), directory, tree)) end
+  local function run(tree) return releases.sediment(tree, directory, "run -q gross.lua") end
+  local function status(tree) return (select(2, run(tree))) end
   local function edit(factor) disk.write(directory .. "rules.lua", "return " .. factor) end
   local function gross()
     local view = assert(store:kv "gross")
@@ -29,14 +28,14 @@ describe("stored views of a script with a module", function()
   after_each(support.cleanup)
 
   it("are not rebuilt by either release", function()
-    for _, tree in ipairs { new, old } do assert.equal("0\n", releases.ignore_age(run(tree))) end
+    for _, tree in ipairs { new, old } do assert.same({ "", 0 }, { run(tree) }) end
     assert.equal("a=2 b=4", gross())
   end)
 
   it("take a bad row for bad data, not for a failed edit", function()
     for _, tree in ipairs { old, new, old, new } do
       assert(store:kv "rates":put("usd", "none"))
-      assert.matches("\n0\n$", run(tree))
+      assert.equal(0, status(tree))
       assert.equal("a=2 b=", gross())
       assert(store:kv "rates":put("usd", "2"))
       run(tree)
@@ -62,19 +61,19 @@ describe("stored views of a script with a module", function()
 
     it("get the results of a module that comes with the upgrade", function()
       edit(3)
-      assert.matches("0\n$", run(new))
+      assert.equal(0, status(new))
       assert.equal("a=3 b=6", gross())
     end)
 
     it("keep their rows if that module fails", function()
       edit "{}"
-      assert.matches("\n1\n$", run(new))
+      assert.equal(1, status(new))
       assert.equal("a=2 b=4", gross())
     end)
 
     it("do not blame the module for a joined row that has turned bad", function()
       assert(store:kv "rates":put("usd", "none"))
-      for _ = 1, 2 do assert.matches("0\n$", run(new)) end
+      for _ = 1, 2 do assert.equal(0, status(new)) end
       assert.equal("a=2 b=", gross())
     end)
   end)
@@ -82,11 +81,11 @@ describe("stored views of a script with a module", function()
   it("keep their rows in both releases after a failed edit of the module", function()
     edit "{}"
     for _, tree in ipairs { new, old, new } do
-      assert.matches("\n1\n$", run(tree))
+      assert.equal(1, status(tree))
       assert.equal("a=2 b=4", gross())
     end
     edit(3)
-    assert.matches("0\n$", run(new))
+    assert.equal(0, status(new))
     assert.equal("a=3 b=6", gross())
   end)
 end)

@@ -1,4 +1,7 @@
 -- Builds earlier releases from the git history.
+local disk = require "disk"
+local scripts = require "scripts"
+
 local releases = {}
 
 --- COMMITS has each release's commit by version. This tree must share a live store with LAST.
@@ -23,9 +26,18 @@ function releases.build(commit)
   return trees[commit]
 end
 
---- Removes a command's warning that depends only on how old a stored fixture has become.
-function releases.ignore_age(output)
+-- Removes a command's warning that depends only on how old a stored fixture has become.
+local function ignore_age(output)
   return (output:gsub("[^\n]*: warning: compaction is overdue[^\n]*\n", ""))
+end
+
+--- Runs a checkout's command on the store in `directory`. Returns its messages and exit status.
+function releases.sediment(tree, directory, words)
+  local command = [[eval "$(sh '%s/tools/env.sh' %s)"; cd '%s' &&
+    '%s/bin/sediment' %s --store store 2>&1; echo "exit $?"]]
+  local output = scripts.shell(command:format(tree, disk.lua(), directory, tree, words))
+  local messages, status = output:match "^(.*)exit (%d+)\n$"
+  return ignore_age(messages), tonumber(status)
 end
 
 return releases
