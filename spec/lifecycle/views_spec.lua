@@ -54,6 +54,17 @@ describe("views among the other operations", function()
     end)
   end
 
+  it("follow an edited module, and lose a failure with the next good run", function()
+    local steps = script.parse [[
+      create
+      put key=k2
+      views decimals=2 stays_open=true
+      views decimals=2 edit=module
+      views decimals=2 edit=typo
+      views decimals=2 edit=module command=true]]
+    assert.equal(4, run(0, steps)["views compared"])
+  end)
+
   it("stay ready through failed edits, and lose their deleted rows", function()
     local steps = script.parse((FAILED_EDITS:gsub(" old=true", "")))
     assert.equal(4, run(0, steps)["failed edits of views"])

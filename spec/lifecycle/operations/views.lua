@@ -9,6 +9,7 @@ local sorted_keys = require("lifecycle.script").sorted_keys
 local steps, remote = {}, {}
 
 local FILE, VIEWS = "views.lua", { "view_joined", "view_grouped", "view_all" }
+local MODULE = "view_suffix"
 local KINDS = { "sum", "collect", "index" }
 local EDITS = {
   "none", "none", "none", "suffix", "kind", "group", "earliest", "typo", "lost_view", "outside_put",
@@ -19,7 +20,7 @@ local SCRIPT = [[
 local decode = require("lifecycle.model").decode
 return { group = "views$group", views = {
   view_joined = { from = "$from", with = { "$with" }, map = function(text, view)
-    return $decode(text) .. "+" .. (decode(view:get("$with", "k1")) or "") .. "+$suffix"
+    return $decode(text) .. "+" .. (decode(view:get("$with", "k1")) or "") .. "+" .. $ending
   end },
   view_grouped = { from = "$from", $kind = function(text, view)
     view:emit("g" .. #decode(text) % 2, #decode(text))
@@ -53,9 +54,14 @@ local function pad_memo(worker)
   worker.must(memo:append("~", nil))
 end
 
+local function open_views(worker, from)
+  package.loaded[MODULE] = nil
+  return worker.must(worker.store():job(FILE, { from = from }))
+end
+
 function remote.run_views(worker, request)
   local job = worker.views_store == worker.store() and worker.views_job
-    or worker.must(worker.store():job(FILE, { from = request.from }))
+    or open_views(worker, request.from)
   worker.views_job, worker.views_store = job, worker.store()
   local done, message, code = job:wait()
   if not (done and request.stays_open) then remote.close_views(worker) end
@@ -88,7 +94,10 @@ function remote.read_views(worker)
 end
 
 function remote.views_status(worker, request)
-  return worker.must(worker.store():group(request.group)).views
+  local status = worker.must(worker.store():group(request.group)).views
+  local failure = ('sediment_job_failed{group="%s"} 1'):format(request.group)
+  status.has_failed = worker.must(worker.store():metrics()):find(failure, 1, true) ~= nil
+  return status
 end
 
 -- ---- the model ----
@@ -144,6 +153,7 @@ local function check_status(world, step, script, is_complete)
   local status = world:call(reader, "views_status", { group = "views" .. script.group })
   local must_be_ready = is_complete or world:has_release("0.8.0", step.process)
   local is_right = (status.ready or not must_be_ready) and status.complete == is_complete
+    and status.has_failed ~= is_complete
   if not is_right or status.consistent_since and not is_complete then
     local what = is_complete and "complete views" or "the views of a failed edit"
     fault(what .. " are reported as %s", model.describe(status))
@@ -156,12 +166,14 @@ end
 -- A job that has stayed open continues, unless the step needs another process or script.
 local function prepare(world, step, script, is_new)
   local text, open = SCRIPT:gsub("%$(%l+)", script), world.outside.open_views
-  local is_same = open and open.text == text and open.process == step.process
+  local is_same = open and open.text == text and open.suffix == script.suffix
+    and open.process == step.process
   if open and world.workers[open.process] == open.worker and (is_new or not is_same) then
     world:call(open.process, "close_views")
   end
   disk.write(world:path(FILE), text)
-  world.outside.open_views = { text = text, process = step.process }
+  disk.write(world:path(MODULE .. ".lua"), "return " .. script.suffix)
+  world.outside.open_views = { text = text, suffix = script.suffix, process = step.process }
   world.outside.open_views.worker = world:worker(step.process)
 end
 
@@ -228,8 +240,12 @@ local function edit_script(world, step, topic)
   local other = step.join and world.stored.topics[topic.name == "a" and "b" or "a"]
   script.from, script.with = topic.name, other and not other.delete and other.name or topic.name
   if step.edit == "suffix" or step.edit == "group" then script[step.edit] = world:unique() end
+  -- The same remainder leaves the script's own text unchanged.
+  if step.edit == "module" then script.suffix = script.suffix + 3 end
   if step.edit == "kind" then script.kind = KINDS[world:unique() % #KINDS + 1] end
   script.more = step.decimals and NEW_FORMS:format(step.decimals + script.suffix % 3) or ""
+  -- Release 0.7.0 also does not notice an edited module.
+  script.ending = step.decimals and ("require %q"):format(MODULE) or script.suffix
   world.outside.views = script
   return script
 end
