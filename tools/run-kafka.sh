@@ -57,7 +57,9 @@ with_brokers() {
         part "idle, $lua" spec/kafka/idle "$lua"
         part "outage, $lua" spec/kafka/outage "$lua"
         part "mirroring, $lua" spec/kafka/mirroring "$lua"
-        part "fleet, $lua" env FLEET_HISTORIES=60 spec/kafka/fleet "$lua"
+        for first in 1 21 41; do          # All 60 histories can exceed the time limit of one run.
+            part "fleet $first, $lua" env FLEET_HISTORIES=20 SEED=$first spec/kafka/fleet "$lua"
+        done
         part "nginx, $lua" spec/kafka/nginx "$lua"
         part "replicated, $lua" spec/kafka/replicated "$lua"
     done
