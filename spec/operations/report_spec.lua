@@ -155,6 +155,7 @@ describe("sediment report", function()
       assert(store:job(file):wait() and store:close())
       local log = path .. "/__sediment_jobs-0/00000000000000000000.log"
       local bytes = disk.read(log)
+      support.damaged()
       disk.write(log, bytes:sub(1, 70) .. "XXXX" .. bytes:sub(75))
       assert.matches("The jobs cannot be read", (problems()))
     end)
