@@ -35,6 +35,7 @@ $(O)/spec/kafka_reclaimer_thread_test: TEST_WRAP := -Wl,--wrap=rd_kafka_message_
 $(O)/spec/first_use_test $(O)/spec/power_loss_test $(O)/spec/backup_test $(O)/spec/snapshot_test: $(B)/spec/sim/disk.o $(B)/spec/sim/disk_crash.o
 
 $(O)/spec/flush_wait_thread_test: TEST_WRAP := -Wl,--wrap=pthread_cond_timedwait
+$(O)/spec/log_wake_test: TEST_WRAP := -Wl,--wrap=sdm_futex_wake_all
 $(O)/spec/sweep_test: TEST_WRAP := -Wl,--wrap=sdm_table_allocate -Wl,--wrap=sdm_table_entry_at
 $(O)/spec/flush_waiters_thread_test: TEST_WRAP := -Wl,--wrap=sdm_futex_wait_bits
 
