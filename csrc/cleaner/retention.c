@@ -19,6 +19,7 @@
 #include "cleaner/schedule.h"
 #include "cleaner/tombstone.h"
 #include "cleaner/uncleanable.h"
+#include "log/admin/script_marker.h"
 #include "log/journal/parts.h"
 #include "log/read/holds.h"
 #include "log/reserve.h"
@@ -231,7 +232,9 @@ static int apply_script(retention *r, sdm_retain_report *report) {
   int rc = 0;
   do {
     before = report->segments;
-    rc = apply(r, given_up, report);
+    rc = given_up(r, 0) ? sdm_script_marker_save(r->log) : 0;
+    if (rc == SDM_DISK_FULL) rc = 0;       /* The deletion makes room, so it must not wait for that. */
+    if (rc == 0) rc = apply(r, given_up, report);
     if (rc == 0) rc = apply_configs(r, report);
   } while (rc == 0 && report->segments > before);
   return rc;

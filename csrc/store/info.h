@@ -7,4 +7,7 @@
 /* Returns `clean_offset` of sdm_log_get_stats, without visiting the segments. */
 int64_t sdm_log_clean_offset(sdm_log *l);
 
+/* Returns 1 if a policy script has ever deleted a key or a segment here, 0, or a failure. */
+int sdm_log_has_script_deleted(sdm_log *l);
+
 #endif

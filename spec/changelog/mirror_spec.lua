@@ -2,6 +2,7 @@
 local Connector = require "changelog.connector"
 local cases = require "changelog.cases"
 local crash_points = require "sediment.base.crash_points"
+local disk = require "disk"
 local scripts = require "scripts"
 local sediment = require "sediment"
 local sites = require "mirror.sites"
@@ -63,6 +64,30 @@ describe("a row mirror", function()
     mirror()
     local users = assert(target.store:kv("t", { format = "json" }))
     assert.same({ 1, "Cy" }, { users:count(), users:get("2").name })
+  end)
+
+  it("restores a row whose deletion a rollback has undone, beside a script's deletion", function()
+    local function reopen_source(command)
+      assert(source.store:close())
+      assert.equal(0, disk.run((command:gsub("@", source.path))))
+      source.store = support.open(source.path)
+      create { cleanup_policy = "compact" }
+    end
+    create { cleanup_policy = "compact" }
+    for id, name in ipairs { "Ana", "Bo", "Cy" } do connector:put("c", id, name) end
+    mirror()
+    local script = 'return { key = function(k) return k.key == "1" and "delete" or nil end }'
+    assert(target.store:policy("p", script))
+    local topic = assert(target.store:topic "t")
+    assert(topic:alter { policy_script = "p" } and topic:roll() and topic:compact())
+    reopen_source "cp -a '@' '@.old'"
+    connector:delete(2)
+    mirror()
+    reopen_source "rm -r '@' && mv '@.old' '@'"
+    for _ = 1, 3 do connector:put("u", 3, "Di") end
+    assert(source.topic:roll() and source.topic:compact { force = true })
+    mirror()
+    assert.equal("Bo", assert(target.store:kv("t", { format = "json" })):get("2").name)
   end)
 
   it("runs in one command, and fills a table for store:kv", function()

@@ -102,16 +102,37 @@ local function describe_mirror(id, clean)
     end)
   end
 
-  it("restores a key whose deletion a rollback of the source has undone", function()
-    clean(target)
+  local function undo_deletion(after_deletion)
     snapshot(source)
     put(source, "ana-")
     mirror()
+    after_deletion(target)
     roll_back(source)
     put(source, "tick=1 tick=2")
     compact(source)
     mirror()
+  end
+
+  it("restores a key whose deletion a rollback of the source has undone", function()
+    clean(target)
+    undo_deletion(function() end)
     assert.matches("ana0=2 ana1=2", state(target))
+  end)
+
+  -- In a shared topic, a purged tombstone may have been another writer's.
+  if not id then
+    it("restores it after a cleanup, if the script has deleted nothing", function()
+      local keep_all = 'return { key = function(k) return not k.tombstone and "keep" or nil end }'
+      assert(target.store:policy("p", keep_all))
+      undo_deletion(clean)
+      assert.matches("ana0=2 ana1=2", state(target))
+    end)
+  end
+
+  it("sends nothing again after the script was removed", function()
+    clean(target)
+    assert(target.topic:alter { policy_script = "" })
+    assert.same({ 6, "ana0=2 ana1=2" }, { mirror(), state(target) })
   end)
 
   it("sends nothing again after a segment function, and the purge of its last record", function()

@@ -9,6 +9,7 @@
 #include "base/mem.h"
 #include "format/epochs.h"
 #include "log/admin/kv_marker.h"
+#include "log/admin/script_marker.h"
 #include "log/offsets.h"
 #include "log/stage.h"
 #include "log/state.h"
@@ -181,6 +182,7 @@ static int take_small_files(backup *b) {
   int rc = copy_name(b, "partition.metadata");
   if (rc == 0) rc = copy_name(b, SDM_EPOCHS_NAME);
   if (rc == 0 && b->log->partition == 0) rc = copy_name(b, SDM_KV_MARKER);
+  if (rc == 0) rc = copy_name(b, SDM_SCRIPT_MARKER);
   if (rc == 0) rc = copy_snapshots(b);
   if (rc == 0) rc = copy_manifest(b);
   return rc == 0 ? sdm_backup_write_state(b->fs, b->to, b->out) : rc;

@@ -1,6 +1,7 @@
 -- Compares a partition's source and target by the latest record of each key, which compaction does
 -- not change. It needs memory for the keys.
 local core = require "sediment.core"
+local policy_header = require "sediment.metadata.policy_header"
 local record_size = require "sediment.topic.record_size"
 
 local compare_keys = {}
@@ -40,11 +41,6 @@ local MAX_ROUNDS = 8
 ---@field keyless? boolean the source has records that this comparison does not cover
 
 local function is_value(summary) return type(summary) == "string" end
-
--- csrc/cleaner/expire.c writes that header.
-local function is_script_tombstone(value, headers)
-  return not value and headers ~= nil and headers[1][1] == "sediment.policy"
-end
 
 local function has_expired(self, headers)
   local deadline = headers and core.deadline(headers)
@@ -133,7 +129,7 @@ function compare_keys.find(self)
     end
     if field then found[field][key] = number end
     found.has_expired[key] = field == "only_target" and has_expired(self, headers) or nil
-    found.by_script[key] = field and is_script_tombstone(value, headers) or nil
+    found.by_script[key] = field and policy_header.marks(value, headers) or nil
     fields[key] = field or false
   end)
   for key, wanted in pairs(latest) do

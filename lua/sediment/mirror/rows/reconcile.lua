@@ -3,6 +3,7 @@
 local Progress = require "sediment.mirror.progress"
 local Reader = require "sediment.changelog.reader"
 local errors = require "sediment.base.errors"
+local policy_header = require "sediment.metadata.policy_header"
 local position = require "sediment.changelog.position"
 local record_size = require "sediment.topic.record_size"
 local records_reconcile = require "sediment.mirror.records.reconcile"
@@ -97,19 +98,20 @@ local function read_partition(session, p, found)
   end
 end
 
--- Returns the position of each row in the target, or UNDECIDED for another source's key.
+-- Returns the position of each row in the target, or UNDECIDED for another source's key. The second
+-- result has, for each key that ends in a tombstone, whether a script has asked for that.
 local function read_target(session)
-  local positions = {}
-  session.rows.writer:scan(function(key, row, at, is_ours)
+  local positions, by_script = {}, {}
+  session.rows.writer:scan(function(key, row, at, is_ours, _, headers)
     if not is_ours then
       positions[key] = UNDECIDED
     elseif row then
-      positions[key] = at or ""
+      positions[key], by_script[key] = at or "", nil
     else
-      positions[key] = nil
+      positions[key], by_script[key] = nil, policy_header.marks(nil, headers)
     end
   end)
-  return positions
+  return positions, by_script
 end
 
 local function find_stale_keys(in_source, in_target)
@@ -126,14 +128,25 @@ local function is_live(row, truncated)
   return not truncated or position.compare(row.position, truncated) >= 0
 end
 
-local function lacks_row(session, in_source, in_target)
+-- Returns a test of whether the target's script has deleted a row that the target lacks.
+local function script_deletion_test(session, by_script)
   local is_unsent = script_deletions.unsent_test(session)
+  if not is_unsent then return function() return false end end
+  local may_be_traceless =
+    script_deletions.in_any_partition(session.target, script_deletions.may_be_traceless)
+  return function(key, row)
+    if is_unsent(row.p, row.offset, row.timestamp) then return false end
+    if by_script[key] == nil then return may_be_traceless end
+    return by_script[key]
+  end
+end
+
+local function lacks_row(session, in_source, in_target, by_script)
+  local is_deleted_by_script = script_deletion_test(session, by_script)
   for key, row in pairs(in_source) do
     local at = in_target[key]
     if is_live(row, session.progress.truncated) and at ~= UNDECIDED and at ~= row.position then
-      local is_deleted_by_script = is_unsent and not at
-        and not is_unsent(row.p, row.offset, row.timestamp)
-      if not is_deleted_by_script then return true end
+      if at or not is_deleted_by_script(key, row) then return true end
     end
   end
   return false
@@ -158,9 +171,9 @@ function reconcile.run(session)
     progress.lacks, is_complete = "snapshot", false
   end
 
-  local in_target = read_target(session)
+  local in_target, by_script = read_target(session)
   local compares_values = progress.reconcile == "values" and progress.rejected == 0
-  if compares_values and lacks_row(session, found.latest, in_target) then
+  if compares_values and lacks_row(session, found.latest, in_target, by_script) then
     session.notify "the rows differ from the source; mirroring the source from its start"
     session.progress = resume.again(session, progress)
     session:commit()

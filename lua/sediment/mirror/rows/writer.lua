@@ -84,12 +84,13 @@ local function scan_partition(self, p, visit, from)
     session.pace(record_size(key, value, headers))
     if not key then return end
     local at, layout = last_header(headers, position.HEADER), last_header(headers, LAYOUT_HEADER)
-    visit(key, value or false, at, target:is_ours(headers), layout)
+    visit(key, value or false, at, target:is_ours(headers), layout, headers)
   end, session.sleep, from)
 end
 
---- Calls `visit(key, row or false, position, is_ours, layout)` for the target's committed records.
----@param visit fun(key: string, row: string|false, at: string?, is_ours: boolean, layout: string?)
+--- Calls `visit(key, row or false, position, is_ours, layout, headers)` for the target's committed
+--- records.
+---@param visit function
 function Writer:scan(visit)
   for p = 0, self.count - 1 do scan_partition(self, p, visit) end
 end
