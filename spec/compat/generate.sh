@@ -78,3 +78,5 @@ done
     generate "newcomer-$version" write_new_group closed
 [ ! -e "$checkout/csrc/catalog/own_topics.c" ] ||
     generate "scripted-$version" write_scripted closed
+[ ! -e "$checkout/lua/sediment/job/view/readiness.lua" ] ||
+    generate "ready-$version" write_ready closed

@@ -64,6 +64,9 @@ describe("views of a cluster's topics", function()
     put_order("c", 1, "tea", 1)
     local message = real.fails("unsupported", store:job(directory .. "shop.lua"))
     assert.matches("views need a local store; mirror their inputs", message)
+    local tbl = assert(store:table(name .. "-orders"))
+    assert.equal("unsupported", select(2, pcall(tbl.ready, tbl)).code)
+    assert(tbl:close())
     for _, flag in ipairs { "--from=earliest", "--follow" } do
       local stdout, stderr, status =
         scripts.sediment(directory, "run", "shop.lua", "--store", real.PATH, flag)

@@ -51,6 +51,7 @@ describe("views among the other operations", function()
     it("equal the model, with the seed " .. seed, function()
       local events = run(seed, with_views(seed))
       assert.is_true(events["consistent views"] > events["views compared"] / 2)
+      assert.is_true(events["ready views"] >= events["views compared"])
     end)
   end
 

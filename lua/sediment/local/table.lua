@@ -14,7 +14,7 @@ local waits = require "sediment.local.waits"
 
 local log = {
   has_conditional_append = true, waits_on_network = false,
-  pins_topic = true, reports_compaction = true,
+  pins_topic = true, reports_compaction = true, has_views = true,
   life = core.life, now = core.now, partitioner = core.partitioner,
   bounds = core.bounds, bounds_sum = core.bounds_sum, load = core.load,
   check_topic = core.check_in_place,

@@ -16,6 +16,7 @@ local backend = {}
 ---@field waits_on_network boolean any call can block or yield, and the table can close meanwhile
 ---@field pins_topic boolean a handle never reads a later topic of the same name
 ---@field reports_compaction boolean `bounds` has an exact purge floor and cleaned end
+---@field has_views? boolean jobs can keep views in its store
 ---@field life fun(store: any): { closed: boolean }
 ---@field now fun(store: any): integer
 ---@field open_topic fun(store: any, name: string): ...

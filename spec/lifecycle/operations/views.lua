@@ -93,6 +93,16 @@ function remote.read_views(worker)
   return views
 end
 
+function remote.unready_views(worker)
+  local names = {}
+  for _, name in ipairs(VIEWS) do
+    local view = worker.must(worker.store():kv(name))
+    if not view:ready() then names[#names + 1] = name end
+    worker.must(view:close())
+  end
+  return table.concat(names, " ")
+end
+
 function remote.views_status(worker, request)
   local status = worker.must(worker.store():group(request.group)).views
   local failure = ('sediment_job_failed{group="%s"} 1'):format(request.group)
@@ -146,6 +156,16 @@ local function check(world, script, process)
   if world:worker(process).is_old then world:count("events", "views read by the last release") end
 end
 
+-- The views have been built. Only a job of this release saves that it was so before a failed edit.
+local function check_ready(world, step, is_complete)
+  local reader = step.reader or 1
+  if not world:has_release("0.9.0", reader) then return end
+  if not (is_complete or world:has_release("0.9.0", step.process)) then return end
+  local unready = world:call(reader, "unready_views")
+  if unready ~= "" then fault("views that were built are not ready: %s", unready) end
+  world:count("events", "ready views")
+end
+
 -- Views stay ready once they have been built, except in a failed edit of 0.7.0.
 local function check_status(world, step, script, is_complete)
   local reader = step.reader or 1
@@ -159,6 +179,7 @@ local function check_status(world, step, script, is_complete)
     fault(what .. " are reported as %s", model.describe(status))
   end
   if status.consistent_since then world:count("events", "consistent views") end
+  check_ready(world, step, is_complete)
 end
 
 -- ---- running the job ----

@@ -1,9 +1,10 @@
 -- The field `views` of a script: its checks, and the plan that follows from it.
 local check = require "sediment.base.check"
 local core = require "sediment.core"
+local memo_keys = require "sediment.metadata.memo_keys"
 
 local declaration = {
-  MEMO = ".memo",
+  MEMO = memo_keys.SUFFIX,
   ON_CLUSTER = "views need a local store; mirror their inputs to one beside the readers, " ..
     "and run the script there",
 }

@@ -17,12 +17,11 @@ local POLL_MS = 250
 -- ---- slices ----
 
 local function rebuild_slice(job)
-  if not rebuild.slice(job.busy_view) then return end
+  local view = job.busy_view
+  if not rebuild.slice(view) then return end
   states.update(job)
-  if not job.is_building then
-    rebuild.finish(job)
-    loading.poll(job)
-  end
+  if not job.is_building then rebuild.finish(job) end
+  if not view.phases then loading.poll(job) end
   schedule.commit(job.run)
 end
 
@@ -92,6 +91,7 @@ local function poll(job)
   end
   job.poll_at = run.now() + POLL_MS
   loading.poll(job)
+  if job.readiness:poll() then schedule.note_change(run) end
   -- The command begins maintenance only after its backlog, but rows expire meanwhile.
   if run.host.on_caught_up then start.sweep(run.script, run.options) end
 end

@@ -1,0 +1,119 @@
+-- table:ready() in a stored fixture (see write_ready.lua), and beside the jobs of older releases.
+local disk = require "disk"
+local logged = require "logged"
+local mirrored = require "mirrored"
+local releases = require "releases"
+local scripts = require "scripts"
+local support = require "support"
+
+local EXTRACT = "tar --warning=no-timestamp -xzSf spec/compat/data/%s -C '%s'"
+
+local function is_ready(store, name) return assert(store:kv(name)):ready() end
+
+for _, archive in ipairs(disk.fixtures "ready") do
+  describe("the views in " .. archive, function()
+    after_each(support.cleanup)
+
+    it("are ready as their jobs have saved it, whatever rows they have", function()
+      local directory = support.foreign()
+      assert.equal(0, disk.run(EXTRACT:format(archive, directory)))
+      local store = support.open(directory .. "store")
+      local total, copy = assert(store:kv "total"), assert(store:kv "copy")
+      assert.same({ true, 0 }, { total:ready(), (total:count()) })
+      assert.same({ false, true }, { copy:ready(), copy:count() > 0 })
+      logged(function()
+        local views = { copy = { from = "names", map = tostring } }
+        local job = assert(store:job { group = "copies", schema = 1, views = views })
+        assert(job:wait() and job:close())
+      end)
+      assert.same({ true, 300 }, { copy:ready(), (copy:count()) })
+    end)
+  end)
+end
+
+local SCRIPT = [[return { group = "g", views = {
+  total = { from = "scores", sum = function(n, view) %s end },
+  copy = { from = "total", map = function(total) return total end },
+  empty = { from = "scores", map = function() end },
+} }]]
+local GOOD, TYPO = "view:emit('all', n)", "view:emti('all', n)"
+-- The process ends during the build, as in a crash.
+local EXITS = "if view.key == 'bo' then os.exit(3) end view:emit('other', n)"
+
+local function cases(release)
+  local old = releases.build(releases.COMMITS[release])
+  if not old then return pending("needs " .. release .. " in the git history") end
+  local directory, store
+
+  local function run(tree, code, words)
+    disk.write(directory .. "views.lua", SCRIPT:format(code))
+    return (select(2, releases.sediment(tree, directory, "run -q views.lua " .. (words or ""))))
+  end
+
+  local function answers()
+    local reader = support.open(directory .. "store", { readonly = true })
+    return { is_ready(reader, "total"), is_ready(reader, "copy"), is_ready(reader, "empty") }
+  end
+
+  before_each(function()
+    directory, support.now = support.foreign(), os.time() * 1000
+    store = support.open(directory .. "store")
+    local scores = assert(store:kv "scores")
+    assert(scores:put("ana", "1") and scores:put("bo", "2"))
+  end)
+  after_each(support.cleanup)
+
+  it("is true for its views, and stays so in a repair by this tree", function()
+    assert.equal(0, run(old, GOOD))
+    assert.same({ true, true, true }, answers())
+    run(scripts.root, EXITS, "--from earliest")
+    assert.same({ true, true, true }, answers())
+  end)
+
+  it("is false during its first build", function()
+    assert.equal(3, run(old, EXITS))
+    assert.same({ false, false, false }, answers())
+  end)
+
+  it("is true once it has corrected a first build of this tree", function()
+    run(scripts.root, TYPO)
+    assert.same({ false, false, true }, answers())
+    assert.equal(0, run(old, GOOD))
+    assert.same({ true, true, true }, answers())
+  end)
+
+  it("stays true while it rebuilds the views of this tree", function()
+    assert.equal(0, run(scripts.root, GOOD))
+    assert.equal(3, run(old, EXITS, "--from earliest"))
+    assert.same({ true, true, true }, answers())
+  end)
+
+  if release == "0.7.0" then return end
+
+  it("is false after its first build has failed on every row", function()
+    run(old, TYPO)
+    assert.same({ false, false, true }, answers())
+    run(scripts.root, TYPO)
+    assert.same({ false, false, true }, answers())
+  end)
+
+  it("stays true after its failed edit has emptied the view", function()
+    assert(run(old, GOOD) == 0 and run(old, TYPO) == 1)
+    assert(store:kv "scores":put("ana", "3") and store:kv "scores":put("bo", "4"))
+    assert.equal(1, run(old, TYPO))
+    assert.same({ 0, true }, { store:kv "total":count(), answers()[1] })
+  end)
+
+  it("is false while its mirror loads", function()
+    mirrored.report(store, "scores", false)
+    run(old, GOOD)
+    assert.same({ false, false, false }, answers())
+    mirrored.report(store, "scores", true)
+    assert.equal(0, run(old, GOOD))
+    assert.same({ true, true, true }, answers())
+  end)
+end
+
+for _, release in ipairs { "0.7.0", "0.8.0" } do
+  describe("table:ready beside a job of " .. release, function() cases(release) end)
+end
