@@ -12,14 +12,20 @@
 
 #include "base/library.h"
 
-static volatile sig_atomic_t caught;
+static volatile sig_atomic_t caught, is_sigpipe_excused;
 
 static void note(int signal) {
   if (!caught) caught = signal;
 }
 
-static void handle(int signal, void (*handler)(int)) {
-  struct sigaction now, ours = { .sa_handler = handler, .sa_flags = (int)(SA_RESETHAND | SA_RESTART) };
+static void note_sigpipe(int number) {
+  if (is_sigpipe_excused) return;
+  note(number);
+  signal(number, SIG_DFL);
+}
+
+static void handle(int signal, void (*handler)(int), unsigned flags) {
+  struct sigaction now, ours = { .sa_handler = handler, .sa_flags = (int)(flags | SA_RESTART) };
   sigemptyset(&ours.sa_mask);
   if (sigaction(signal, NULL, &now) == 0 && !(now.sa_flags & SA_SIGINFO) && now.sa_handler == SIG_IGN) return;
   sigaction(signal, &ours, NULL);
@@ -34,16 +40,18 @@ static void survive_file_size_limit(void) {
 }
 
 void sdm_let_interrupt(void) {
-  handle(SIGINT, SIG_DFL);
-  handle(SIGPIPE, note); /* command/terminal/output.lua raises it again */
+  handle(SIGINT, SIG_DFL, 0);
+  handle(SIGPIPE, note_sigpipe, 0); /* command/terminal/output.lua raises it again */
   survive_file_size_limit();
 }
 
 void sdm_catch_signals(void) {
-  handle(SIGINT, note);
-  handle(SIGTERM, note);
-  handle(SIGHUP, note);
+  handle(SIGINT, note, SA_RESETHAND);
+  handle(SIGTERM, note, SA_RESETHAND);
+  handle(SIGHUP, note, SA_RESETHAND);
 }
+
+void sdm_excuse_sigpipe(bool is_excused) { is_sigpipe_excused = is_excused; }
 
 int sdm_caught_signal(void) { return caught; }
 

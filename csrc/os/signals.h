@@ -1,4 +1,4 @@
-/* All use of signals. The first three functions are for the command; the rest leave the host's handling as it is. */
+/* All use of signals. The first four functions are for the command; the rest leave the host's handling as it is. */
 #ifndef SDM_OS_SIGNALS_H
 #define SDM_OS_SIGNALS_H
 
@@ -11,6 +11,9 @@ void sdm_let_interrupt(void);
 
 /* From now on SIGINT, SIGTERM and SIGHUP are only noted, each once: its second one ends the process, as without this. Those that are ignored stay so. */
 void sdm_catch_signals(void);
+
+/* While it is excused, SIGPIPE is not noted and does not end the process. */
+void sdm_excuse_sigpipe(bool is_excused);
 
 int sdm_caught_signal(void);              /* the number of the first that came; 0: none */
 

@@ -253,7 +253,8 @@ describe("sediment run", function()
     complains("\nreturn {", jit and "s.lua:2: unexpected symbol near '<eof>'" or "s.lua:2: unexpected symbol near <eof>")
     complains("return 1", "s.lua: must return a table, got number")
     complains(script "on_recrod = 1", "s.lua: unknown field 'on_recrod'; the fields are " ..
-      "checkpoint, commit_every, dead_letter, exactly_once, format, from, group, idle_ms, init, isolation, key, key_format, on_commit, " ..
+      "batch, checkpoint, commit_every, dead_letter, exactly_once, format, from, group, idle_ms, init, isolation, key, " ..
+      "key_format, on_batch, on_commit, " ..
       "on_corrupt, on_done, on_record, on_reset, on_tick, order, rebuild, schema, tables, tick_ms, topics, views, windows")
     complains("return {}", "s.lua: on_record: function expected, got nil")
     complains(script "commit_every = 0", "s.lua: commit_every: an integer of 1 or more, or false, expected")

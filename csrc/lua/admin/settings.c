@@ -55,6 +55,14 @@ static int duration(lua_State *L) {
   return 2;
 }
 
+/* core.size(text) -> bytes | nil */
+static int size(lua_State *L) {
+  sdm_amount amount = {0, NULL};
+  if (!sdm_amount_parse(luaL_checkstring(L, 1), SDM_UNIT_BYTES, 1, &amount)) return 0;
+  sdml_pushint(L, amount.value);
+  return 1;
+}
+
 /* core.remedy(name [, replacement]) -> text */
 static int remedy(lua_State *L) {
   static const char *const names[] = {"no_store", "no_topic", "no_policy", "resync", NULL};
@@ -65,9 +73,7 @@ static int remedy(lua_State *L) {
 }
 
 const luaL_Reg sdml_settings_functions[] = {
-    {"config_kind", config_kind},
-    {"parse_config", parse_config},
-    {"duration", duration},
-    {"remedy", remedy},
-    {NULL, NULL},
+    {"config_kind", config_kind}, {"parse_config", parse_config},
+    {"duration", duration},       {"size", size},
+    {"remedy", remedy},           {NULL, NULL},
 };

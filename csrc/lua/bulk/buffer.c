@@ -124,6 +124,37 @@ static int buffer_measure(lua_State *L) {
   return 2;
 }
 
+/* buffer:size(first, last) -> bytes, as topic/record_size.lua counts them */
+static int buffer_size(lua_State *L) {
+  sdml_span s = sdml_span_check(L, 1);
+  int64_t bytes = 0;
+  for (size_t i = s.start; i < s.end; i++) {
+    sdm_record r = sdml_buffer_at(s.buffer, i);
+    bytes += sdml_record_size(&r);
+  }
+  sdml_pushint(L, bytes);
+  return 1;
+}
+
+/* buffer:copy(first, last, other) adds those records to the other buffer, or none.
+** Returns true | nil, message, code. */
+static int buffer_copy(lua_State *L) {
+  sdml_span s = sdml_span_check(L, 1);
+  sdml_buffer *other = luaL_checkudata(L, 4, SDML_BUFFER);
+  luaL_argcheck(L, other != s.buffer, 4, "another buffer expected");
+  size_t count = other->count, size = other->bytes.size;
+  int rc = 0;
+  for (size_t i = s.start; rc == 0 && i < s.end; i++) {
+    sdm_record r = sdml_buffer_at(s.buffer, i);
+    rc = sdml_buffer_add(other, &r);
+  }
+  if (rc < 0) {
+    other->count = count;
+    other->bytes.size = size;
+  }
+  return sdml_done(L, rc);
+}
+
 /* buffer:fit(first, last, bytes) -> the last record that fits into that size; at least `first` */
 static int buffer_fit(lua_State *L) {
   sdml_span s = sdml_span_check(L, 1);
@@ -188,11 +219,13 @@ static int buffer_call(lua_State *L) {
 }
 
 void sdml_add_buffer(lua_State *L) {
-  static const luaL_Reg methods[] = {
-      {"clear", buffer_clear},     {"free", buffer_gc},       {"add", buffer_add},
-      {"extend", buffer_extend},   {"offset", buffer_offset}, {"record", buffer_record},
-      {"measure", buffer_measure}, {"fit", buffer_fit},       {"append", buffer_append},
-      {"call", buffer_call},       {"list", buffer_list},     {NULL, NULL}};
+  static const luaL_Reg methods[] = {{"clear", buffer_clear},     {"free", buffer_gc},
+                                     {"add", buffer_add},         {"extend", buffer_extend},
+                                     {"offset", buffer_offset},   {"record", buffer_record},
+                                     {"measure", buffer_measure}, {"fit", buffer_fit},
+                                     {"append", buffer_append},   {"call", buffer_call},
+                                     {"list", buffer_list},       {"size", buffer_size},
+                                     {"copy", buffer_copy},       {NULL, NULL}};
   static const luaL_Reg meta[] = {{"__gc", buffer_gc}, {"__len", buffer_length}, {NULL, NULL}};
   sdml_class(L, SDML_BUFFER, methods, meta);
   sdml_functions(L, sdml_buffer_selection_methods);

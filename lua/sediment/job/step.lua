@@ -81,7 +81,14 @@ local function note_handled(run, span, to)
   run.handled[span.topic][span.partition] = buffer:offset(to - 1) + 1
   run.since, run.counts.records = run.since + to - first, run.counts.records + to - first
   note_change(run)
+  if run.shipment then return end -- It reports its records once they are sent.
   run.progress:add_many(to - first, (buffer:measure(first, to - 1)))
+end
+
+-- Sends the batch if the span's next record does not fit. Returns the last index that then fits.
+local function make_room(run, span, last)
+  if not run.shipment:can_take(span.first) then commit(run) end
+  return run.source.buffer:fit(span.first, last, run.shipment:room())
 end
 
 -- Handles some records of a span, and removes them from it.
@@ -89,6 +96,7 @@ local function handle(run, span)
   local buffer, topic, p, output = run.source.buffer, span.topic, span.partition, run.output
   local first, began = span.first, run.now()
   local last = math.min(span.last, first + run.stride - 1)
+  if run.shipment then last = make_room(run, span, last) end
   if run.formats then last = formats.fetch(run.formats, buffer, span, first, last) end
   if output then output.index = first - 1 end
   run.calling = span
@@ -189,6 +197,7 @@ local function read(run, wake_at)
   run.has_lost_records = not ok or not spans and #run.source.buffer > 0
   if not ok then fail_in_on_corrupt(spans) end
   run.in_hand, run.span = errors.must(spans, message, code), 1
+  if run.shipment then run.shipment:note_read(max) end
   if run.windows and window_order.needs_merge(run.source) then
     run.is_script_current = run.script.commit_every and commit(run)
     errors.fail(committer.RESTART, "partitions were added")
@@ -205,7 +214,9 @@ end
 local function is_commit_due(run, has_read)
   local every = run.script.commit_every
   if not every or run.since == 0 then return false end
-  return run.since >= every or not has_read
+  if run.since >= every then return true end
+  if run.shipment then return run.shipment:room() <= 0 end
+  return not has_read
 end
 
 local function has_more(run, has_read)
@@ -220,7 +231,11 @@ end
 -- Returns whether the run, or its replay, continues.
 local function advance(run, until_ms, wait_ms)
   allow_slice(run, until_ms)
-  if run.unfinished then run:unfinished() end
+  if run.unfinished then
+    run:unfinished()
+    -- One batch that is sent ends the outage, even if the next one fails.
+    if run.shipment then return not run.host.should_stop() end
+  end
   if not close_windows(run) then return not run.host.should_stop() end
   if not run.in_hand then
     read(run, math.min(until_ms, run.now() + wait_ms))

@@ -15,10 +15,14 @@ local transient = require "sediment.base.transient"
 ---@field failures integer since the last success
 ---@field private since integer the checkpoint of base/transient.lua at the last attempt's end
 ---@field private logged? any identifies the failure that was logged last
+---@field private logged_ms? integer when that was
+---@field private clock? fun(): integer see `remind`
 ---@field private life? table of the store that counts it as retrying
 ---@field private counted_in? any that store
 local Retry = {}
 Retry.__index = Retry
+
+local REMINDER_MS = 60000
 
 Retry.KINDS = { "job", "queue", "mirror", "table" }
 Retry.recovery_message = "resumed"
@@ -35,6 +39,10 @@ function Retry.new(kind, log, store)
   self.since = transient.checkpoint()
   return setmetatable(self, Retry)
 end
+
+--- Makes it log the latest failure once a minute too, for a cause that may change unnoticed.
+---@param clock fun(): integer
+function Retry:remind(clock) self.clock = clock end
 
 --- Whether a failure of the present attempt can pass by itself.
 ---@param failure any a message or an error object
@@ -78,8 +86,11 @@ function Retry:fail(message, code)
   self.message, self.code, self.failures = message, code, self.failures + 1
   self.since = transient.checkpoint()
   self:enter_metric()
-  if identity ~= self.logged then self.log(message .. "; retrying") end
-  self.logged = identity
+  local now = self.clock and self.clock() or 0
+  if identity ~= self.logged or math.abs(now - self.logged_ms) >= REMINDER_MS then
+    self.logged, self.logged_ms = identity, now
+    self.log(message .. "; retrying")
+  end
   return Retry.pause_ms(self.failures)
 end
 

@@ -14,7 +14,9 @@ local script = {}
 local NOT_LUA = "; the file must be Lua that returns a table, not JSON or YAML"
 
 --- Whether a file has returned a script, rather than only definitions of topics.
-function script.is_job(given) return type(given.on_record) == "function" or views.is_in(given) end
+function script.is_job(given)
+  return type(given.on_record) == "function" or type(given.on_batch) == "function" or views.is_in(given)
+end
 
 --- The definitions in what a file has returned. They are in the field `topics` of a script, and may be in any other file; a topic that
 --- is called so has no tables as its values.

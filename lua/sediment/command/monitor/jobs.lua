@@ -1,7 +1,6 @@
 -- The jobs and their views in the page of `sediment report`. An error message can quote a row, so
--- the page has only its code.
+-- the page has only its code, except for `on_batch`, whose errors come from a receiver.
 local check = require "sediment.base.check"
-local core = require "sediment.core"
 local job_commit = require "sediment.metadata.job_commit"
 local job_status = require "sediment.local.job_status"
 local job_topic = require "sediment.metadata.job_topic"
@@ -16,13 +15,6 @@ local section = {}
 ---@field status table what a hosted job has published
 ---@field views? sediment.view.status
 ---@field view_names string[]
-
--- A status outlives its process, unlike a place in the group and the count of retrying jobs.
-local function state_of(store, status, group)
-  if status.state == "retrying" and core.is_retrying(store, "job") then return "retrying" end
-  if group.members > 0 then return "running" end
-  return status.state == "failed" and "failed" or "stopped"
-end
 
 local function view_names(record)
   local outputs, names = job_commit.set_of(record and record.views and record.outputs), {}
@@ -57,7 +49,7 @@ function section.gather(store, groups, lags)
     local status, record = statuses[name] or {}, job_commit.parse_record(records[name])
     local views = view_names(record)
     list[i] = {
-      name = name, status = status, state = state_of(store, status, names[name]),
+      name = name, status = status, state = job_status.present_state(store, status, names[name]),
       lag = lag_of(lags[name], record, views), view_names = views,
       views = job_status.of_views(store, name, names[name]),
     }
@@ -77,6 +69,8 @@ function section.add_problems(list, job)
   end
   local status, views = job.status, job.views
   add(job.state == "failed", ("has failed (%s); see its log"):format(status.code or "unknown"))
+  local is_failing = job.state == "retrying" or job.state == "failed"
+  add(is_failing and status.batch, "cannot send its batch: " .. text.escaped(status.error or ""))
   local is_left_behind = status.state and job.state == "stopped" and job.lag > 0
   add(is_left_behind, "is not running, and has a lag of " .. text.grouped(job.lag))
   add_count(status.dead_letters, "dead letter", " from its latest run")

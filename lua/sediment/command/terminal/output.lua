@@ -6,6 +6,7 @@
 --
 -- The wrappers also escape control characters on a terminal, so that no command has to.
 ---@diagnostic disable: duplicate-set-field
+local file_failure = require "sediment.base.file_failure"
 local text = require "sediment.command.terminal.text"
 
 local output = {}
@@ -25,6 +26,9 @@ output.failure = nil
 
 ---@type function? called if a script or a closed pipe ends the process
 output.before_exit = nil
+
+---@type { failure?: string }? the call of `on_batch` that is in progress
+local call = nil
 
 ---@type table<file*, true> files that may have buffered data
 local unflushed = setmetatable({}, { __mode = "k" })
@@ -57,7 +61,12 @@ end
 
 --- The first SIGPIPE is only noted, so that `before_exit` can run. The second ends the process.
 local function end_by_sigpipe()
-  if not require("sediment.core").caught_signal() then return end -- The signal is ignored.
+  local core = require "sediment.core"
+  if call then -- The first one has had no effect.
+    core.excuse_sigpipe(false)
+    os.execute "kill -s PIPE $PPID"
+  end
+  if not core.caught_signal() then return end -- The signal is ignored.
   pcall(prepare_exit)
   os.execute "kill -s PIPE $PPID"
 end
@@ -67,10 +76,16 @@ end
 ---@param ok any
 ---@return any ...
 local function checked(file, ok, ...)
-  if not ok and select(2, ...) == EPIPE then end_by_sigpipe() end
-  if not ok and file ~= stderr and not output.failure then
-    local name = file == stdout and "stdout" or "a file that the script opened"
-    output.failure = ("cannot write to %s: %s"):format(name, tostring((...)))
+  if ok then return ok, ... end
+  if call and file ~= stdout and file ~= stderr then
+    call.failure = call.failure or file_failure.of_write((...))
+    return ok, ...
+  end
+  if select(2, ...) == EPIPE then end_by_sigpipe() end
+  if file == stdout then
+    output.failure = output.failure or ("cannot write to stdout: " .. tostring((...)))
+  elseif file ~= stderr then
+    output.failure = output.failure or file_failure.of_write((...))
   end
   return ok, ...
 end
@@ -110,6 +125,34 @@ local function draining(operation)
   end
 end
 
+--- Passes the results of closing `file` through.
+---@param file file*
+---@param ok any
+---@return any ...
+local function checked_close(file, ok, ...)
+  if not ok and call and file ~= stdout and file ~= stderr then
+    call.failure = call.failure or file_failure.of_close(...)
+  end
+  return ok, ...
+end
+
+---@param close function
+---@return function
+local function checking_close(close)
+  return function(...) return checked_close(... or io.output(), close(...)) end
+end
+
+--- Wraps `__close`, which discards the result.
+---@param close_variable function
+---@return function
+local function closing_explicitly(close_variable)
+  return function(file, ...)
+    local must_check = call and io.type(file) == "file"
+    if must_check then return file:close() end
+    return close_variable(file, ...)
+  end
+end
+
 ---@param ... any
 local function print_line(...)
   local count = select("#", ...)
@@ -129,6 +172,22 @@ function output.flush()
   return true
 end
 
+--- Until `end_call`, a failure of any file but stdout and stderr does not end the command.
+function output.begin_call()
+  call = {}
+  require("sediment.core").excuse_sigpipe(true)
+end
+
+--- Flushes every file written to, and returns the first of those failures.
+---@return string?
+function output.end_call()
+  output.flush()
+  require("sediment.core").excuse_sigpipe(false)
+  local failure = assert(call).failure
+  call = nil
+  return failure
+end
+
 --- Installs the wrappers. Call it once, before any file is opened.
 function output.install()
   -- A closed standard descriptor would go to the next file or socket, and the output with it.
@@ -144,7 +203,8 @@ function output.install()
     return checked(file, raw.write(...))
   end
   function io.flush() return flush(io.output()) end
-  io.close = draining(io.close)
+  io.close, methods.close = draining(checking_close(io.close)), checking_close(methods.close)
+  file_meta.__close = file_meta.__close and closing_explicitly(file_meta.__close)
   for _, name in ipairs { "close", "seek", "setvbuf" } do
     methods[name] = draining(methods[name])
   end

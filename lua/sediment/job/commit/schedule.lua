@@ -31,7 +31,7 @@ end
 ---@param run sediment.job.run
 function schedule.note_change(run)
   run.changed, run.is_touched = true, true
-  if run.is_prompt and not run.commit_at then run.commit_at = run.now() + intervals.COMMIT_MS end
+  if run.commit_ms and not run.commit_at then run.commit_at = run.now() + run.commit_ms end
 end
 
 --- Completes the script's output. Appends come first because their callbacks may print.
@@ -52,9 +52,10 @@ end
 
 ---@param run sediment.job.run
 ---@param is_last? boolean
----@return true
+---@return boolean is_committed false if the host stops with a batch unsent
 function schedule.commit(run, is_last)
   run.unfinished = schedule.commit
+  if run.shipment and not run.shipment:send() then return false end
   if run.script.on_commit and (run.changed or is_last) then call_on_commit(run) end
   schedule.write_out(run, is_last)
   if run.in_hand then
@@ -89,6 +90,11 @@ local function tick(run)
   if run.tick_at <= now then run.tick_at = now + every end
 end
 
+-- A batch is not sent by the clock while there are records to fill it with.
+local function is_filling_batch(run)
+  return run.shipment and (run.in_hand or run.shipment.is_behind)
+end
+
 --- Makes the tick and the commit that are due.
 ---@param run sediment.job.run
 function schedule.keep_time(run)
@@ -99,7 +105,7 @@ function schedule.keep_time(run)
   elseif run.recovers_at and run.checkpoint and not run.output then
     -- It would otherwise repeat its output in each attempt, and may never reach a commit.
     if run.script.commit_every and run.since > 0 then schedule.commit_if_affordable(run) end
-  elseif run.commit_at and now >= run.commit_at then
+  elseif run.commit_at and now >= run.commit_at and not is_filling_batch(run) then
     if not schedule.commit_if_affordable(run) then run.commit_at = now + intervals.POSTPONED_MS end
   end
   if run.options.follow then committer.keep_alive(run) end

@@ -1,5 +1,5 @@
 -- What job/runner.lua needs from a program that hosts a job. Unlike the command's host, it leaves
--- the process's signals, files and hooks alone.
+-- the program's signals, files and hooks alone.
 local Scheduler = require "sediment.scheduler"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
@@ -27,6 +27,13 @@ local function new_pace(engine)
   end
 end
 
+local function watch_files(host, files)
+  function host.flush_output() return files:flush() end
+  function host.has_lost_output() return files:has_failed() end
+  function host.begin_call() files:begin_call() end
+  function host.end_call() return files:end_call() end
+end
+
 ---@param engine sediment.job.engine
 ---@return sediment.job.host
 return function(engine)
@@ -40,9 +47,11 @@ return function(engine)
     has_failed_append = function() return appends and appends:has_failed() end,
     watch_records = appends and function(on_record) return appends:watch(on_record) end,
     will_retry = function(message) return engine:will_retry(message) end,
-    flush_output = succeed, output_failure = nothing, on_moved = nothing, describe = describe,
+    flush_output = succeed, begin_call = nothing, end_call = nothing, output_failure = nothing,
+    on_moved = nothing, describe = describe,
     progress = function() return NO_PROGRESS end, outlives_failed_edit = true,
   }
+  if engine.files then watch_files(host, engine.files) end
   if scheduler ~= Scheduler.blocking then host.slice_ms, host.pace = SLICE_MS, new_pace(engine) end
   return host
 end

@@ -8,6 +8,7 @@
 --   positions()             { topic = { [p] = the next offset } }
 --   moved()                 the same, with at least the positions that differ from their commits
 --   committed(topic, p)     the group's offset, if any
+--   limit_bytes(bytes)      a read of local files ends with the record that reaches this size
 --   lag()                   how many offsets are ahead; nil on a failure or a cluster (see Run:lag)
 --   note_end()              where the logs end now
 --   end_at(topic, p, to)    replaces one of those ends
@@ -146,6 +147,15 @@ end
 
 function Stored:committed(name, p) return (self.consumer:committed(name, p)) end
 
+--- Unlike `committed`, it raises a failure.
+function Stored:has_commit(name, p)
+  local offset, message, code = self.consumer:committed(name, p)
+  if not offset and code then errors.fail(code, message) end
+  return offset ~= nil
+end
+
+function Stored:limit_bytes(bytes) self.consumer.backend.max_bytes = bytes end
+
 -- Those of { topic = { [p] = offset } } that are this consumer's.
 local function own(handled, held)
   local mine = {}
@@ -260,7 +270,7 @@ local function read_now(self, max)
   local list, message, code = {}, nil, nil
   if not self.reader then self.reader, message, code = core.range_reader(self.handle, self.index, self.position, nil, self.uncommitted) end
   self.buffer:clear()
-  if self.reader then message, code = select(3, Share.take(self, self, list, max, MAX_BYTES)) end
+  if self.reader then message, code = select(3, Share.take(self, self, list, max, self.max_bytes or MAX_BYTES)) end
   if message then Share.drop_reader(self) end
   if message and not list[1] then errors.fail(code, message) end
   return list
@@ -288,6 +298,7 @@ end
 
 function Bare:seek_partition(_, _, offset) return self:seek(offset) end
 function Bare:positions() return { [self.topic] = { [self.partition] = self.position } } end
+function Bare:limit_bytes(bytes) self.max_bytes = bytes end
 function Bare.committed() return nil end
 Bare.moved = Bare.positions
 function Bare:log() return self.handle, self.index end

@@ -1,0 +1,38 @@
+-- shipping.lua: every worker logs its requests, and one of them runs the job.
+local json = require "cjson"
+local sediment = require "resty.sediment"
+
+local shipping = {}
+
+local store = assert(sediment.open(ngx.config.prefix() .. "store"))
+local job_file = assert(package.searchpath("shipping_job", package.path))
+local script = assert(sediment.job_script(job_file))
+local requests
+
+function shipping.start()
+  requests = assert(store:topic("requests", {
+    retention_ms = "1h", retention_groups = { "ship" }, retention_bytes = "10GiB",
+    segment_bytes = "64MiB",
+  }))
+  assert(store:topic("rejected", {
+    retention_ms = "30d", retention_bytes = "1GiB", segment_bytes = "64MiB",
+  }))
+  assert(store:job(script))
+end
+
+-- A client can send bytes that are not UTF-8, for which a receiver may reject the whole batch.
+local function escape_byte(byte) return ("%%%02X"):format(byte:byte()) end
+
+function shipping.log()
+  local var = ngx.var
+  local offset, message = requests:append(nil, json.encode {
+    id = var.request_id, time = var.time_iso8601, client = var.remote_addr, status = ngx.status,
+    method = var.request_method, uri = (var.request_uri or ""):gsub("[\128-\255]", escape_byte),
+    seconds = tonumber(var.request_time),
+  })
+  if not offset then ngx.log(ngx.ERR, "shipping: ", message) end
+end
+
+function shipping.metrics() ngx.print(assert(store:metrics())) end
+
+return shipping

@@ -1,0 +1,21 @@
+-- The messages for the failures of a file that a job's script has opened.
+local file_failure = {}
+
+---@param reason any
+---@return string
+function file_failure.of_write(reason)
+  return "cannot write to a file that the script opened: " .. tostring(reason)
+end
+
+--- Takes the results of a failed `close` after the first.
+---@param reason any
+---@param status any
+---@return string
+function file_failure.of_close(reason, status)
+  if reason == "exit" or reason == "signal" then
+    return ("a command that the script started has ended with %s %s"):format(reason, status)
+  end
+  return "cannot close a file that the script opened: " .. tostring(reason)
+end
+
+return file_failure

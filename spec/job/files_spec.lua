@@ -1,0 +1,177 @@
+-- The files that the script of store:job writes, and scripts that sediment.job_script has checked.
+local disk = require "disk"
+local fixture = require "job.fixture"
+local sediment = require "sediment"
+local support = require "support"
+
+describe("a script file of store:job", function()
+  local store, input, directory, jobs
+
+  -- The file `out` is full until `free` is called.
+  local function fill_disk()
+    assert.equal(0, disk.run(("ln -s /dev/full '%sout'"):format(directory)))
+  end
+
+  local function free_disk() assert(os.remove(directory .. "out")) end
+  local function exported() return disk.read(directory .. "out") end
+
+  local function write(top_level, fields)
+    local text = "local PATH = %q\n%s\nreturn { group = GROUP or 'g', topics = { 't' }, %s }"
+    disk.write(directory .. "s.lua", text:format(directory .. "out", top_level, fields))
+    return directory .. "s.lua"
+  end
+
+  local function start(script)
+    jobs[#jobs + 1] = assert(store:job(script))
+    return jobs[#jobs]
+  end
+
+  local function committed()
+    local group = store:group "g"
+    return group and group.offsets.t and group.offsets.t[0].offset or 0
+  end
+
+  local function await_retry(job)
+    for _ = 1, 5000 do
+      if job:stats().state == "retrying" then return job:stats().error end
+      assert(job:run(1))
+    end
+    error "the job does not fail"
+  end
+
+  before_each(function()
+    store, input = fixture.begin()
+    directory, jobs = support.foreign(), {}
+    for n = 1, 3 do assert(input:append(nil, tostring(n))) end
+  end)
+
+  after_each(function()
+    for _, job in ipairs(jobs) do job:close() end
+    for _, name in ipairs { "OUT", "GROUP" } do rawset(_G, name, nil) end
+    fixture.cleanup()
+  end)
+
+  local EXPORT = "on_record = function(r) out:write(r.value) end"
+
+  for title, opening in pairs {
+    ["io.open"] = "io.open(PATH, 'a')", ["io.output"] = "io.output(PATH)",
+    ["the module io"] = "require('io').open(PATH, 'a')",
+  } do
+    it("has a file of " .. title .. " flushed before a commit", function()
+      local job = start(write("local out = " .. opening, EXPORT))
+      io.output(io.stdout)
+      assert(job:wait())
+      assert.equal("123", exported())
+    end)
+  end
+
+  it("leaves the program's io and files alone, and has all of that library", function()
+    local before, own = {}, assert(io.open(directory .. "own", "w"))
+    for name, value in pairs(io) do before[name] = value end
+    own:write "buffered"
+    local listing = "OUT = {} for name in pairs(io) do OUT[name] = _G.io[name] end"
+    assert(start(write(listing, "on_record = function() end")):wait())
+    assert.same({ before, before, "" }, { io, rawget(_G, "OUT"), disk.read(directory .. "own") })
+    own:close()
+  end)
+
+  for title, size in pairs { flush = 1, ["write that empties the buffer"] = 65536 } do
+    it("repeats its records after a failed " .. title, function()
+      fill_disk()
+      local export = ("on_record = function(r) out:write(r.value:rep(%d)) end"):format(size)
+      local job = start(write("local out = io.open(PATH, 'a')", export))
+      assert.matches("cannot write to a file that the script opened", await_retry(job))
+      assert.equal(0, committed())
+      free_disk()
+      assert(job:wait(60000))
+      assert.equal("123", (exported():gsub("1+", "1"):gsub("2+", "2"):gsub("3+", "3")))
+    end)
+  end
+
+  it("commits no earlier record after it has failed on a write", function()
+    fill_disk()
+    local export = "on_record = function(r) assert(out:write(r.value:rep(r.offset * 9000))) end"
+    fixture.fails("script", "No space", write("local out = io.open(PATH, 'a')", export))
+    assert.equal(0, committed())
+  end)
+
+  it("may handle the failure of a file without a buffer", function()
+    fill_disk()
+    assert(start(write("local out = io.open(PATH, 'a') out:setvbuf 'no'", EXPORT)):wait())
+    assert.equal(3, committed())
+  end)
+
+  local ignoring = {
+    ["a flush"] = "local f = io.open(PATH, 'a') f:write(text)",
+    ["a close"] = "local f = io.open(PATH, 'a') f:write(text) f:close()",
+    ["io.close"] = "io.output(PATH) io.write(text) io.close() io.output(io.stdout)",
+    ["a write"] = "local f = io.open(PATH, 'a') f:setvbuf 'no' f:write(text) f:close()",
+    ["a file that is collected"] = "io.open(PATH, 'a'):write(text) collectgarbage()",
+  }
+  if _VERSION >= "Lua 5.4" then
+    ignoring["a closed variable"] = "local f <close> = io.open(PATH, 'a') f:write(text)"
+  end
+  if not jit then
+    ignoring["a command"] = [[local f = io.popen('cat 2> /dev/null >> ' .. PATH, 'w')
+      f:write(text) f:close()]]
+  end
+  for title, code in pairs(ignoring) do
+    it("has only one call of on_batch fail if it ignores the failure of " .. title, function()
+      fill_disk()
+      local on_batch = "on_batch = function(records) local text = #records .. ';' %s end"
+      local job = start(write("OUT = (OUT or 0) + 1", on_batch:format(code)))
+      assert.matches("that the script", await_retry(job))
+      assert.equal(0, committed())
+      free_disk()
+      assert(job:wait(60000))
+      assert.same({ "3;", 3, 1 }, { exported(), committed(), rawget(_G, "OUT") })
+    end)
+  end
+
+  it("leaves its files as they were after a call of on_batch", function()
+    assert(start(write("OUT = io.open(PATH, 'a')", "on_batch = function() end")):wait())
+    local file = rawget(_G, "OUT")
+    assert.equal(getmetatable(io.stdout), getmetatable(file))
+    assert.same({ true, "closed file" }, { file:close(), io.type(file) })
+  end)
+
+  describe("that sediment.job_script has checked", function()
+    it("runs the checked text", function()
+      local script = assert(sediment.job_script(write("local out = io.open(PATH, 'a')", EXPORT)))
+      disk.write(directory .. "s.lua", "a syntax error")
+      assert(start(script):wait())
+      assert.equal("123", exported())
+    end)
+
+    it("has a file flushed that the check has opened", function()
+      local path = write("OUT = OUT or io.open(PATH, 'a') local out = OUT", EXPORT)
+      assert(start(assert(sediment.job_script(path))):wait())
+      assert.equal("123", exported())
+    end)
+
+    it("has the files of two jobs flushed", function()
+      local lazily = [[on_record = function(r)
+        out = out or io.open(PATH, 'a') out:write(r.value) end]]
+      local script = assert(sediment.job_script(write("local out", lazily)))
+      local first = start(script)
+      rawset(_G, "GROUP", "other")
+      local second = start(script)
+      assert(first:wait())
+      assert.equal("123", exported())
+      assert(second:wait())
+      assert.equal("123123", exported())
+    end)
+
+    it("is rejected if it does not load, or has a wrong field", function()
+      local function failure(path)
+        return table.concat({ select(2, sediment.job_script(path)) }, "|")
+      end
+      assert.matches("|io$", failure(directory .. "missing.lua"))
+      assert.matches("s.lua:2: .*|script$", failure(write("a typo", EXPORT)))
+      assert.matches("s.lua:2: no|script$", failure(write("error 'no'", EXPORT)))
+      assert.matches("unknown field 'on_recrod'.*|script$", failure(write("", "on_recrod = print")))
+      assert.matches("group: a name.*|script$", failure(write("GROUP = ''", EXPORT)))
+      assert.matches("#1 to 'job_script'", support.raised(sediment.job_script, {}))
+    end)
+  end)
+end)
