@@ -6,11 +6,13 @@ local gateway = {}
 
 local SCRIPT = assert(package.searchpath("gateway_views", package.path))
 
-local cluster, store, access, was_ready
+local cluster, script, store, access
 
+--- Runs in the master, so nginx rejects a reload with a broken script, and keeps its old workers.
 ---@param address? string
 function gateway.configure(address)
   cluster = assert(address, "set EDGE_CLUSTER to the cluster's address, kafka://HOST:PORT")
+  script = assert(sediment.job_script(SCRIPT))
 end
 
 ---@param directory string
@@ -21,27 +23,17 @@ function gateway.open(directory)
   for _, topic in ipairs { "api-keys", "plans" } do
     assert(sediment.mirror { source = cluster, target = store, topic = topic })
   end
-  -- If the script does not compile, the server keeps serving the rows that it has.
-  local job, message = store:job(SCRIPT)
-  if not job then ngx.log(ngx.ERR, "the view is not being updated: ", message) end
+  assert(store:job(script))
 end
 
--- Ask the store, which also knows the answer without a job. Do not use `complete` here: an edit
--- clears it, which would take all servers out of service at once.
-local function is_ready()
-  if was_ready then return true end
-  local group = store:group "gateway"
-  was_ready = group and group.views and group.views.ready
-  return was_ready
-end
-
+-- An edit of the script does not clear this, so it never takes all servers out of service at once.
 function gateway.ready()
-  if not is_ready() then return ngx.exit(503) end
+  if not access:ready() then return ngx.exit(503) end
   ngx.say "ready"
 end
 
 function gateway.serve()
-  if not is_ready() then return ngx.exit(503) end -- A valid key may not have arrived yet.
+  if not access:ready() then return ngx.exit(503) end -- A valid key may not have arrived yet.
   local key = ngx.var.http_x_api_key
   local row = key and access:get(key)
   if not row then return ngx.exit(401) end

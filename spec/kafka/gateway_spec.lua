@@ -42,6 +42,10 @@ describe("the gateway example", function()
     local text, count = disk.read(path):gsub(old, new)
     assert.equal(1, count)
     disk.write(path, text)
+  end
+
+  local function deploy(old, new)
+    edit(old, new)
     nginx:reload()
   end
 
@@ -74,10 +78,10 @@ describe("the gateway example", function()
     assert.same({ 600, 600 }, { limit_of("k" .. KEYS), limit_of "k999" })
     assert.same({ 401, 401 }, { request("/", "unknown"), (request "/") })
 
-    edit("%* 60", "* 120")
+    deploy("%* 60", "* 120")
     await_in_service("the edit applies", function() return limit_of "k999" == 1200 end)
 
-    edit("per_minute", "per_minuet")
+    deploy("per_minute", "per_minuet")
     await_log "per_minuet"
     assert(keys:append("k1", nil))
     await_in_service("k1 is revoked", function() return request("/", "k1") == 401 end)
@@ -86,9 +90,12 @@ describe("the gateway example", function()
     assert.equal(1200, limit_of "k2")
 
     edit("per_minuet", "per minute")
-    await_log "the view is not being updated"
+    assert(real.run("kill -HUP " .. nginx:master()))
+    await_log "init_by_lua error"
+    assert(keys:append("k4", nil))
+    await_in_service("k4 is revoked", function() return request("/", "k4") == 401 end)
 
-    edit("per minute", "per_minute")
+    deploy("per minute", "per_minute")
     assert(plans:append("basic", '{"per_minute":20}'))
     await_in_service("the plan applies", function() return limit_of "k999" == 2400 end)
 

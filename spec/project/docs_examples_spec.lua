@@ -224,7 +224,7 @@ describe("the manual's examples", function()
     assert.equal("", nginx:errors())
   end)
 
-  it("jobs.md: the job in nginx", function()
+  local function run_job_in_nginx(index)
     for _, block in ipairs(manual.blocks("docs/jobs.md", "lua")) do
       disk.write(directory .. "/" .. block.code:match "^%-%- (%S+)", block.code)
     end
@@ -232,14 +232,18 @@ describe("the manual's examples", function()
     local edit = manual.read("docs/jobs.md"):match "%$ (sed %-i [^\n]+)"
     scripts.shell("cd " .. scripts.quote(directory) .. " && " .. edit)
     local pages = assert(support.open(directory .. "/shop"):kv("pages", { format = "json" }))
-    local conf = manual.blocks("docs/jobs.md", "nginx")[1].code:gsub("/var/lib/app", directory)
-    nginx = server.start { workers = 2, init_worker = conf:match "{(.*)}" }
+    local conf = manual.blocks("docs/jobs.md", "nginx")[index].code:gsub("/var/lib/app", directory)
+    local init, init_worker = conf:match "(.*)init_worker_by_lua_block {(.*)}"
+    nginx = server.start { workers = 2, http = init, init_worker = init_worker }
     local deadline = os.time() + 60
     while (pages:get "/page/1" or {}).visits ~= 333 and os.time() < deadline do pages:wait(100) end
     nginx:stop()
     assert.equal(332, pages:get("/page/2").visits)
     assert.matches("^[^\n]*sets records aside[^\n]*no time[^\n]*$", nginx:errors())
-  end)
+  end
+
+  it("jobs.md: the job in nginx", function() run_job_in_nginx(1) end)
+  it("jobs.md: the checked script in nginx", function() run_job_in_nginx(2) end)
 
   it("host-reference.md: asynchronous logging", function()
     local store = start("Over a Kafka cluster", "docs/host-reference.md")
