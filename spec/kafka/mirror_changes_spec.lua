@@ -218,4 +218,61 @@ describe("a mirror", function()
     assert.equal(0, here.topic:latest(1))
     run_until(function() return mirror:stats().warnings[1] or sites.words(here):find "both" end)
   end)
+
+  describe("behind an open transaction", function()
+    local monotonic_ms, skipped_ms, stuck = core.monotonic_ms, 0, nil
+
+    local function metric(name)
+      local pattern = "\nsediment_mirror_" .. name .. "%b{} (%d+)"
+      return tonumber(assert(here.store:metrics()):match(pattern))
+    end
+
+    -- Each round has a complete pass, which the clock does not interrupt.
+    local function pass_seconds(seconds)
+      for _ = 1, seconds / 2 do
+        skipped_ms = skipped_ms + 2000
+        assert(mirror:wait(PATIENCE_MS))
+      end
+    end
+
+    before_each(function()
+      function core.monotonic_ms() return monotonic_ms() + skipped_ms end
+      assert(here.topic:alter { retention_ms = -1 })
+      start(there, here)
+      local link = relay.start()
+      stuck = patient(sediment.open, link.path,
+        { transactional_id = there.name, timeout_ms = 1000 })
+      local topic = patient(stuck.topic, stuck, there.name)
+      local function write()
+        return stuck:transaction(function(tx) tx:append(topic, "tx", "v", { partition = 1 }) end)
+      end
+      patient(write)
+      pass_seconds(20)
+      link:cut_at(relay.END_TXN)
+      assert(real.await(60, function() return select(4, write()) == "unknown" end))
+      assert(there.topic:append("later", "v", { partition = 1 }))
+    end)
+
+    after_each(function()
+      core.monotonic_ms = monotonic_ms
+      stuck:close()
+    end)
+
+    it("warns after 10 seconds, also in the metrics, until that is aborted", function()
+      pass_seconds(4)
+      assert.same({}, mirror:stats().warnings)
+      pass_seconds(12)
+      local stats = mirror:stats()
+      assert.matches("open transaction.*%-1 from offset %d", stats.warnings[1])
+      assert.same({ "running", 0 }, { stats.state, stats.lag })
+      assert.same({ 1, 0 }, { metric "warnings", metric "lag" })
+
+      local successor = real.open { transactional_id = there.name }
+      local topic = patient(successor.topic, successor, there.name)
+      patient(successor.transaction, successor, function(tx) tx:append(topic, "next", "v") end)
+      run_until(function() return here.topic:records { partition = 1, key = "later" }() end)
+      assert.same({}, mirror:stats().warnings)
+      run_until(function() return metric "warnings" == 0 end)
+    end)
+  end)
 end)

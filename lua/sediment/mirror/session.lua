@@ -34,6 +34,7 @@ local REJECTIONS = {
 ---@field settings sediment.mirror.settings
 ---@field source sediment.mirror.source
 ---@field target sediment.mirror.target
+---@field hidden sediment.mirror.source.hidden_records
 ---@field sent_before integer how many records the status says that this target has received
 ---@field notify sediment.notify
 ---@field warn fun(name: string, message: string?) sets a warning, or ends it
@@ -278,9 +279,10 @@ local function begin_pass(self)
   if self.is_awaited then self.target_check:check_id() end
 
   self.pass_began_ms = core.wall_ms()
-  local ends, overlap = source:ends(self.progress)
+  local ends, overlap = source:ends(self.progress, self.hidden)
   self.ends, self.partition, self.is_waiting = ends, 0, overlap == "waiting"
   if overlap == "split" then self.warn("split", SPLIT) end
+  self.warn("hidden", self.hidden:warning())
   self.sender:begin_pass()
   if not self.source_check:is_unchanged(ends) then fail_changed(self) end
 

@@ -1,6 +1,7 @@
 -- Runs a mirror step by step: it takes the lock, starts sessions, retries, and keeps the stats.
 -- It blocks, unless both stores are local and have a scheduler.
 local Connections = require "sediment.mirror.engine.connections"
+local HiddenRecords = require "sediment.mirror.source.hidden_records"
 local Progress = require "sediment.mirror.progress"
 local Retry = require "sediment.scheduler.retry"
 local Scheduler = require "sediment.scheduler"
@@ -44,6 +45,7 @@ local FATAL = { exists = true, corrupt = true, unsupported = true, readonly = tr
 ---@field status? sediment.mirror.engine.status nil without a writable local store
 ---@field committed? sediment.mirror.progress
 ---@field warnings table<string, string> the messages by the name of their condition
+---@field hidden sediment.mirror.source.hidden_records it outlasts a session, as the warnings do
 ---@field retry sediment.retry
 ---@field failures integer sessions in a row
 ---@field stats table
@@ -68,6 +70,7 @@ function Engine.new(settings, scheduler)
   local self = setmetatable({
     settings = settings, scheduler = scheduler, connections = Connections.new(settings, scheduler),
     token = errors.must(core.random_id()), notices = {}, warnings = {},
+    hidden = HiddenRecords.new(settings.topic),
     passes = 0, completed = 0, failures = 0, chunk_bytes = MIB,
     began_ms = 0, status_ms = -HEARTBEAT_MS, is_changed = true,
     stats = {
@@ -175,6 +178,7 @@ end
 local function new_context(self)
   local scheduler, pacer = self.scheduler, self.scheduler:pacer(true)
   local context = { settings = self.settings, sent_before = self.stats.records }
+  context.hidden = self.hidden
   function context.notify(message, level) log(self, message, level) end
   function context.warn(name, message) set_warning(self, name, message) end
   function context.sleep(ms)

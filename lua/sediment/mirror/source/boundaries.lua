@@ -53,11 +53,15 @@ end
 --- the mirror's own offsets, since it waits for a boundary, and "split" if that took too long.
 ---@param count integer of partitions
 ---@param progress sediment.mirror.progress
+---@param hidden sediment.mirror.source.hidden_records is updated
 ---@return integer[], ("waiting"|"split")?
-function Boundaries:next(count, progress)
+function Boundaries:next(count, progress, hidden)
   local list = {}
   for p = 0, count - 1 do list[2 * p + 1], list[2 * p + 2] = self.log.name, p end
   local stable = must(self.lookup:ends(list))
+  local function request_log_ends() return must(kafka().ends(self.log.topic, count, true)) end
+  hidden:update(core.monotonic_ms(), stable, request_log_ends)
+
   local offsets, has_records = {}, false
   for i, log_end in ipairs(stable) do
     offsets[i] = math.min(log_end, Progress.offset(progress, i - 1))

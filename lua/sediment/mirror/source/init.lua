@@ -65,9 +65,10 @@ end
 
 --- Returns where each partition ends now, counted from 1. See boundaries.lua for the second result.
 ---@param progress sediment.mirror.progress
+---@param hidden sediment.mirror.source.hidden_records is updated if the source is a cluster
 ---@return integer[], string?
-function Source:ends(progress)
-  if self.boundaries then return self.boundaries:next(self.count, progress) end
+function Source:ends(progress, hidden)
+  if self.boundaries then return self.boundaries:next(self.count, progress, hidden) end
   local ends = self.log:cut()
   self.count = #ends
   return ends
