@@ -131,6 +131,65 @@ describe("a dry run", function()
     assert.not_matches("failed", expect(0, "view w"))
   end)
 
+  describe("of tables whose files lack many records", function()
+    -- The script fails if the dry run keeps half of what `load` appends in an overlay.
+    local GUARD = [[local Overlay = require "sediment.table.shared.overlay"
+      local add = Overlay.add
+      function Overlay:add(key, version)
+        self.bytes = (self.bytes or 0) + #(version.value or "")
+        assert(self.bytes < 500000, "the table is in private memory")
+        return add(self, key, version)
+      end]]
+    local LARGE = '"' .. ("x"):rep(10000) .. '"'
+
+    local function load(topic)
+      for i = 1, 100 do assert(topic:append("k" .. i, LARGE)) end
+    end
+
+    local function remove_table_files()
+      store:close()
+      shell "rm store/*.shared"
+    end
+
+    it("does not hold records in memory that an input's file lacks", function()
+      load(assert(store:topic "t"))
+      write("return n", GUARD)
+      expect(0, "102 rows read.*102 added")
+    end)
+
+    it("does not hold an input in memory whose file is unordered", function()
+      load(assert(store:topic("u", { cleanup_policy = "compact" })))
+      assert(store:table("u", { shared = true }))
+      commands.write(GUARD .. [[ return { views = {
+        v = { from = "u", map = function(text) return #text end } } }]])
+      expect(0, "100 rows read")
+    end)
+
+    it("does not hold a view or its memo in memory, as after a restore", function()
+      load(assert(store:topic "t"))
+      commands.write [[return { format = "json", views = {
+        v = { from = "t", collect = function(n, view) view:emit(view.key, n) end } } }]]
+      assert.equal(0, (select(3, commands.run())))
+      remove_table_files()
+      commands.write(GUARD .. [[ return { format = "json", views = { v = { from = "t",
+        collect = function(n, view) view:emit(view.key, n ~= 1 and n or nil) end } } }]])
+      expect(0, "0 added, 0 changed, 1 removed")
+    end)
+
+    it("reads the rows that the table would have", function()
+      local topic = assert(store:topic("t", { message_timestamp_after_max_ms = "forever" }))
+      local later_ms = require("sediment").now() + 1e10
+      load(topic)
+      for i = 1, 100 do assert(topic:append("k" .. i, nil)) end
+      assert(topic:append("moved", "3", { partition = 0, timestamp = later_ms }))
+      assert(topic:append("moved", "4", { partition = 2 }))
+      assert(topic:append("expired", "5", { headers = { ["sediment.expires"] = "1" } }))
+      remove_table_files()
+      write("return n", GUARD)
+      expect(0, "3 rows read.*moved: none %-> 3")
+    end)
+  end)
+
   it("reports what would stop the job", function()
     write "return n"
     assert(store:kv("v"):put("a", "1"))

@@ -1,4 +1,5 @@
 -- run --dry-run: builds the views from copies of their inputs in a temporary store.
+local StoredTables = require "sediment.command.jobs.stored_tables"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
 local declaration = require "sediment.job.view.declaration"
@@ -33,12 +34,14 @@ local function copy_topic(self, name, view)
   local limit = view and must(view:config())["max.message.bytes"] or 1e9
   local to = must(self.copy:topic(name, { cleanup_policy = "compact", max_message_bytes = limit }))
   if view then return end
-  local rows = must(self.store:kv(name))
+  local rows = must(self.tables:kv(name))
   for key, value in rows:range() do
     stop_on_signal()
     must(to:append(key, value))
   end
   if rows:count() > to:latest(0) then self.excuse = "expired rows await their tombstones" end
+  rows:close()
+  self.tables:remove_copies()
 end
 
 -- The tables were read at different moments. Ends that two reads agree on split no transaction.
@@ -60,8 +63,8 @@ local function catch_up(self, inputs, since)
 end
 
 local function compare(self, name)
-  local old, new = stored(self.store, name), stored(self.copy, name)
-  local old_memo, counts, lines = stored(self.store, name .. MEMO), {}, self.lines
+  local old, new = stored(self.tables, name), stored(self.copy, name)
+  local old_memo, counts, lines = stored(self.tables, name .. MEMO), {}, self.lines
   local heading, is_built = #lines + 1, old_memo:get(memo.VERSION)
   local function add(kind, key, detail)
     counts[kind] = (counts[kind] or 0) + 1
@@ -86,7 +89,7 @@ local function compare(self, name)
   local is_emptied = counts.removed and new:count() == 0 and not self.job.code
   if is_emptied then add("new", name, "would become empty") end
   local built = stored(self.copy, name .. MEMO, JSON):get(memo.SUMMARY)
-  local last = stored(self.store, name .. MEMO, JSON):get(memo.SUMMARY) or { warnings = {} }
+  local last = stored(self.tables, name .. MEMO, JSON):get(memo.SUMMARY) or { warnings = {} }
   for _, warning in ipairs(check.sorted_keys(built.warnings)) do
     lines[#lines + 1] = "  warning: " .. text.escaped(warning)
     if not last.warnings[warning] and (differs or not is_built) then self.has_problem = true end
@@ -98,7 +101,7 @@ end
 
 local function build_and_compare(self, script, host)
   local store, plan, topics, inputs, since = self.store, script.plan, {}, {}, {}
-  local version = stored(store, plan.order[1] .. MEMO):get(memo.VERSION)
+  local version = stored(self.tables, plan.order[1] .. MEMO):get(memo.VERSION)
   local group = version and version:match "^%S+ %S+ (.*)" or script.group
   local positions = ends.with_commits(store, group, {})
   local job = job_commit.view_status((store:group(group) or {}).offsets or {})
@@ -126,7 +129,9 @@ end
 return function(store, script, host)
   if not check.is_local(store) then errors.fail("unsupported", declaration.ON_CLUSTER) end
   local self, path = { store = store, lines = {} }, must(core.temporary_create())
+  self.tables = StoredTables.new(store, stop_on_signal)
   local function remove()
+    self.tables:remove_copies()
     if self.copy then self.copy:close() end
     must(core.temporary_remove(path))
   end

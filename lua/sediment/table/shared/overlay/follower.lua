@@ -14,6 +14,7 @@ local sync = require "sediment.table.update.partition_sync"
 local versions = require "sediment.table.rules.versions"
 
 local STEP_BYTES, RECORD_BYTES = 256 * 1024, 256
+local TOO_LARGE = "the file of the table %s lacks more records than may be kept in memory"
 
 ---@type table
 local follower = {}
@@ -188,6 +189,10 @@ local function pace(round, bytes)
   round.work = round.work + RECORD_BYTES + bytes
   if round.work < STEP_BYTES then return end
   round.work, round.steps = 0, round.steps + 1
+  local bytes_max = round.tbl.life.overlay_bytes_max -- A dry run sets it while it opens a table.
+  if bytes_max and round.steps * STEP_BYTES >= bytes_max then
+    failures.fail("too_large", TOO_LARGE:format(round.tbl.name))
+  end
   must(steps.pause(round.tbl, steps.MORE, round.steps))
 end
 
