@@ -96,6 +96,27 @@ function tuple.parts(key)
   return parts
 end
 
+--- The bytes of each part, as `tuple.part` returns them.
+---@param bytes string
+---@return string[]
+function tuple.split(bytes)
+  local parts = {}
+  for part in bytes:gmatch "[\1-\255]*[^\1-\255]" do parts[#parts + 1] = part end
+  return parts
+end
+
+---@param part? string its bytes
+---@return boolean
+function tuple.is_number(part) return part ~= nil and find(part, "^\1[nop]") ~= nil end
+
+--- The number that a part spells as text, if every Lua has that number exactly.
+---@param part string its bytes
+---@return number?
+function tuple.spelled_number(part)
+  local n = tonumber(part:sub(1, -2))
+  return n and n < EXACT and n > -EXACT and n or nil
+end
+
 --- The leading parts of a key, from its first one to the whole key.
 ---@type fun(key: string): string[]
 function tuple.prefixes(key)

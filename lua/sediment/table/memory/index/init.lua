@@ -69,8 +69,10 @@ local NONE = {}
 --- The set of keys at a place, and how many.
 function table_index.at(indexes, name, place)
   local index = indexes[name]
-  if place == nil then return NONE, 0 end
-  return index.groups[place] or NONE, index.sizes[place] or 0
+  local group = index.groups[place]
+  if group then return group, index.sizes[place] or 0 end
+  index_keys.check_missed(index, place)
+  return NONE, 0
 end
 
 return table_index

@@ -11,6 +11,8 @@ local Several = {} -- the metatable of a set of places
 local EXACT, NONE = 2 ^ 53, {}
 local ROUNDED = "index '%s' was given a number that may be a rounded integer, so it can confuse "
   .. "nearby ids; use the id's digits as a string"
+local TEXT_ID = "a read of index '%s' found nothing, because it passed text such as \"7\" for an "
+  .. "index key that is a number; convert the text with tonumber"
 
 local function is_large(key)
   if type(key) ~= "number" then return false end
@@ -71,6 +73,16 @@ function index_keys.stored(index, key, value)
     if is_item then ids = add(places, index, item, value, ids) end
   end
   return places
+end
+
+--- Call when a place has no key. Warns if it is the text of a number that has some.
+---@param index sediment.table.index
+---@param place any
+function index_keys.check_missed(index, place)
+  local number = type(place) == "string" and tonumber(place)
+  if number and index.groups[number] and not is_large(number) then
+    index.warn(TEXT_ID:format(index.name))
+  end
 end
 
 local function is_several(places) return getmetatable(places) == Several end
