@@ -17,8 +17,8 @@ for digit = 0, 9 do COMPLEMENTS[tostring(digit)] = tostring(9 - digit) end
 -- ---- encoding ----
 
 local function decimal(is_negative, exponent, digits)
+  if not is_negative then return "\1p" .. BIAS + exponent .. digits .. "\0" end
   local text = ("%d%s"):format(BIAS + exponent, digits)
-  if not is_negative then return "\1p" .. text .. "\0" end
   return "\1n" .. text:gsub(".", COMPLEMENTS) .. "~\0"
 end
 
