@@ -57,6 +57,7 @@ bench:  ## run the local benchmarks, against the machine's limits and other stor
 	@$(MAKE) bench-lookups
 	@$(MAKE) bench-wakeups
 	@$(MAKE) bench-nginx
+	@$(MAKE) bench-shipping
 
 .PHONY: bench-core bench-peers bench-stalls
 BUILD_BENCH = sh tools/install-deps.sh $(1) && $(MAKE) $(PARALLEL) build/bench/$(2) && mkdir -p build/bench/data
@@ -196,6 +197,16 @@ bench-tiering:  ## move data through a failing S3 server, and compare scans with
 	@sh tools/install-deps.sh
 	@$(MAKE) $(PARALLEL) built build/bench/remote_scan
 	@eval "$$(sh tools/env.sh '$(LUA)')"; sh tools/s3-server.sh run '$(LUA)' bench/tiering.lua $(MB)
+
+.PHONY: bench-shipping
+bench-shipping:  ## compare on_batch with on_record, and shipping from nginx with access_log
+	@$(CHECK_NUMBERS)
+	@sh tools/install-deps.sh bench
+	@$(MAKE) $(PARALLEL) built
+	@for lua in '$(LUA54)' '$(LUAJIT)'; do (eval "$$(sh tools/env.sh "$$lua")"; \
+	  "$$lua" bench/batches.lua $(ROUNDS)) || exit 1; done
+	@eval "$$(sh tools/env.sh '$(LUA)')"; LUA_PATH="spec/?.lua;spec/support/?.lua;$$LUA_PATH" \
+	  '$(LUA)' bench/nginx_shipping.lua $(or $(SECONDS),2) $(ROUNDS)
 
 .PHONY: bench-nginx
 bench-nginx:  ## compare ways to log requests in nginx (SECONDS=1 per round)

@@ -112,7 +112,8 @@ choose_suite() {                          # choose_suite GROUP/DIRECTORY/NAME
         */table/reclaim_crash_spec | */table/expiry_resources_spec | */project/lint_spec | \
         */nginx/view_spec | */project/docs_recipes_spec | */project/docs_tasks_spec | \
         */nginx/queue_spec | */nginx/table_spec | */changelog/mirror_spec | \
-        */changelog/produce_spec | */interop/import_spec | */api/loading_spec) suite=full ;;
+        */changelog/produce_spec | */nginx/shipping_spec | \
+        */interop/import_spec | */api/loading_spec) suite=full ;;
     lua5.4/*) suite=quick ;;
     # The quick suite repeats on LuaJIT only what has FFI paths or other code of its own there.
     luajit/*model_spec) suite=full ;;

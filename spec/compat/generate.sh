@@ -80,3 +80,5 @@ done
     generate "scripted-$version" write_scripted closed
 [ ! -e "$checkout/lua/sediment/job/view/readiness.lua" ] ||
     generate "ready-$version" write_ready closed
+[ ! -d "$checkout/lua/sediment/job/shipping" ] ||
+    generate "shipping-$version" write_shipping closed

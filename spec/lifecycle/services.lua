@@ -1,4 +1,4 @@
--- The background work of one process, which nobody restarts or repairs: three jobs, a queue, a
+-- The background work of one process, which nobody restarts or repairs: four jobs, a queue, a
 -- mirror and two following tables. Its loop runs only during a step. operations/unattended.lua
 -- disturbs it, and checks its results.
 local exhaust = require "exhaust"
@@ -53,6 +53,21 @@ local function greeter(self)
   }
 end
 
+-- Its receiver is down while the clock is ahead.
+local function shipper(self)
+  if not require("sediment").job_script then return nil end -- Release 0.8.0 has no on_batch.
+  return {
+    group = "shipper", topics = { "events", shipped = Services.LOG }, from = { "events" },
+    batch = { max = 3, wait_ms = 1 },
+    init = function(state, store) state.shipped = assert(store:topic "shipped") end,
+    on_batch = function(records, state)
+      if self.is_clock_ahead then return nil, "the certificate has expired" end
+      for i, record in ipairs(records) do records[i] = { value = record.value } end
+      assert(state.shipped:append_batch(records))
+    end,
+  }
+end
+
 local function work(self, task)
   if self.is_clock_ahead then return nil, "the certificate has expired" end
   assert(self.store:transaction(function(tx)
@@ -68,7 +83,7 @@ local function start(self, must)
   self.counts, self.greeted = must(store:kv "event_counts"), must(store:kv "greeted")
   self.seen = must(store:kv "seen_settings")
   self.jobs = {}
-  for _, script in ipairs { counter(self), mailer(self), greeter(self) } do
+  for _, script in ipairs { counter(self), mailer(self), greeter(self), shipper(self) } do
     self.jobs[script.group] = must(store:job(script))
   end
   self.queue = must(store:queue("events", {
@@ -171,6 +186,7 @@ function Services:report()
     memory = contents(self.memory), shared = contents(self.shared),
     mails = column(self, "mails", "key"), mail_counts = column(self, "mails"),
     handled = column(self, "handled", "key"), mirrored = column(self, "mirrored_events"),
+    shipped = column(self, "shipped"),
     dead = #column(self, "uncounted") + #column(self, "unmailed")
       + #column(self, "events.handlers.dead"),
   }

@@ -132,10 +132,12 @@ local function first_behind(world, report)
   -- Only a restart may repeat a mail, reset the mailer's state, or hide a change from on_change.
   local is_restarted = known.runs > 1
   local mails = is_restarted and distinct(report.mails) or report.mails
+  local shipped = is_restarted and distinct(report.shipped) or report.shipped
   local results = {
     counter = { model.describe(report.counts), model.describe(counts_of(known.events)) },
     mailer = { table.concat(mails, " "), table.concat(values, " ") },
     greeter = { live(report.greeted), settings },
+    shipper = report.states.shipper and { table.concat(shipped, " "), table.concat(values, " ") },
     queue = { sorted(report.handled), sorted(values) },
     mirror = { table.concat(report.mirrored, " "), table.concat(values, " ") },
     table = { model.describe(report.memory) .. model.describe(report.shared), settings:rep(2) },

@@ -10,7 +10,7 @@ local unicode = require "sediment.base.unicode"
 local must = errors.must
 
 local MESSAGE_SHOWN = 1024 -- bytes
-local FAILED = "%s\n  in on_batch, with a batch of %d that begins at %s-%d@%.0f"
+local FAILED = "%s (in on_batch, with a batch of %d that begins at %s-%d@%.0f)"
 local UNCLEAR = "on_batch has returned %s; return nothing or true if the batch was delivered, " ..
   "and nil and a message to have it sent again"
 

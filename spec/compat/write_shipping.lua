@@ -1,0 +1,10 @@
+-- Writes a job with on_batch that has failed in its first call, for shipping_spec.lua.
+--     lua write_shipping.lua DIRECTORY
+local options = { background = false, clock = function() return 1700000000000 end }
+local store = assert(require("sediment").open(arg[1] .. "/store", options))
+
+local topic = assert(store:topic("t", { retention_ms = -1 }))
+for n = 1, 3 do assert(topic:append(nil, tostring(n))) end
+local job = assert(store:job { group = "g", topics = { "t" }, on_batch = function() return 503 end })
+assert(not job:wait())
+assert(job:close() and store:close())
