@@ -62,8 +62,8 @@ local function compare(body, size)
     ratios[round] = batches[round] / records[round]
   end
   local us = 1e6 / (BACKLOG_BYTES / size)
-  print(("%-8s %-28s on_record %5.2f us  on_batch %5.2f us  %.2fx"):format(
-    arg[-1], body .. ", CPU per record", median(records) * us, median(batches) * us, median(ratios)))
+  print(("%-8s %-28s on_record %5.2f us  on_batch %5.2f us  %.2fx"):format(arg[-1],
+    body .. ", CPU per record", median(records) * us, median(batches) * us, median(ratios)))
 end
 
 local is_within_limit = true

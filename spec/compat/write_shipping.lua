@@ -5,6 +5,7 @@ local store = assert(require("sediment").open(arg[1] .. "/store", options))
 
 local topic = assert(store:topic("t", { retention_ms = -1 }))
 for n = 1, 3 do assert(topic:append(nil, tostring(n))) end
-local job = assert(store:job { group = "g", topics = { "t" }, on_batch = function() return 503 end })
+local function on_batch() return 503 end
+local job = assert(store:job { group = "g", topics = { "t" }, on_batch = on_batch })
 assert(not job:wait())
 assert(job:close() and store:close())
