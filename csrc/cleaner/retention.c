@@ -232,7 +232,7 @@ static int apply_script(retention *r, sdm_retain_report *report) {
   int rc = 0;
   do {
     before = report->segments;
-    rc = given_up(r, 0) ? sdm_script_marker_save(r->log) : 0;
+    rc = given_up(r, 0) ? sdm_script_marker_save(r->log, r->now) : 0;
     if (rc == SDM_DISK_FULL) rc = 0;       /* The deletion makes room, so it must not wait for that. */
     if (rc == 0) rc = apply(r, given_up, report);
     if (rc == 0) rc = apply_configs(r, report);

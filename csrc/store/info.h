@@ -7,7 +7,12 @@
 /* Returns `clean_offset` of sdm_log_get_stats, without visiting the segments. */
 int64_t sdm_log_clean_offset(sdm_log *l);
 
+typedef struct sdm_script_deletions {
+  int64_t last_ms;
+  char tag[16]; /* of their tombstones, as a string */
+} sdm_script_deletions;
+
 /* Returns 1 if a policy script has ever deleted a key or a segment here, 0, or a failure. */
-int sdm_log_has_script_deleted(sdm_log *l);
+int sdm_log_script_deletions(sdm_log *l, sdm_script_deletions *out);
 
 #endif

@@ -54,6 +54,19 @@ describe("sediment copy", function()
 
   -- ---------------------------------------------------------------------------------------------------------------------- what is copied
 
+  it("resumes after the target's script has deleted a key", function()
+    local guests = 'return { key = function(k) return k.key == "guest" and "delete" or nil end }'
+    local topic, copied = assert(store:topic("t", { cleanup_policy = "compact" })), target()
+    assert(topic:append("ana", "1") and topic:append("guest", "1"))
+    copies()
+    assert(copied:policy("p", guests) and copied:topic("t"):alter { policy_script = "p" })
+    assert.equal(1, assert(copied:maintain()).expired)
+    assert(topic:append("bo", "1") and topic:append("guest", nil))
+    copies()
+    local rows = assert(copied:table "t")
+    assert.same({ 2, "1" }, { rows:count(), (rows:get "bo") })
+  end)
+
   it("gives the target the saved defaults that decide about deletion", function()
     support.open(directory .. "/from", { defaults = { cleanup_policy = "compact", retention_ms = -1, segment_ms = 5 } })
     store:topic("t", {}):append("k", "v")

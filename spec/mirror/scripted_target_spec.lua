@@ -129,6 +129,39 @@ local function describe_mirror(id, clean)
     end)
   end
 
+  if not id then
+    it("restores it after a cleanup, if it is newer than the script's last deletion", function()
+      clean(target)
+      put(source, "ana=2")
+      undo_deletion(clean)
+      assert.matches("ana0=2 ana1=2", state(target))
+    end)
+  end
+
+  it("restores the keys that a script of the source had deleted before its rollback", function()
+    clean(target)
+    snapshot(source)
+    local all = 'return { key = function(k) return k.key:find "ana" and "delete" or nil end }'
+    assert(source.store:policy("all", all) and source.topic:alter { policy_script = "all" })
+    compact(source)
+    mirror()
+    roll_back(source)
+    put(source, "tick=1 tick=2")
+    compact(source)
+    mirror()
+    assert.matches("ana0=2 ana1=2", state(target))
+  end)
+
+  it("sends nothing again after the purge of its last record in another partition", function()
+    assert(source.topic:alter { partitions = 3 })
+    for _, value in ipairs { "1", false } do
+      assert(source.topic:append("gone", value or nil, { partition = 2 }))
+    end
+    local sent = mirror()
+    purge(target)
+    assert.same({ sent, "ana0=2 ana1=2" }, { mirror(), state(target) })
+  end)
+
   it("sends nothing again after the script was removed", function()
     clean(target)
     assert(target.topic:alter { policy_script = "" })

@@ -1,14 +1,41 @@
-/* Finds and creates the marker file of a script's deletions. */
+/* Reads and writes the marker file and the tag of a script's deletions. */
 #include "log/admin/script_marker.h"
 
-int sdm_script_marker_exists(const sdm_log *l) {
-  return sdm_fs_has(l->fs, l->dir, SDM_SCRIPT_MARKER);
+#include <string.h>
+
+#include "base/mem.h"
+#include "format/checkpoint.h"
+
+enum { METADATA_MAX = 4096 };
+
+int sdm_script_tag(const sdm_log *l, char tag[SDM_SCRIPT_TAG_SIZE]) {
+  char *text = NULL, *path = sdm_format("%s/partition.metadata", l->dir);
+  char encoded[SDM_UUID_TEXT + 1];
+  size_t size;
+  sdm_uuid id;
+  int rc = path ? sdm_fs_read_all(l->fs, path, METADATA_MAX, &text, &size) : sdm_no_memory();
+  if (rc == 0) rc = sdm_metadata_decode(&id, text, size);
+  sdm_free(text);
+  sdm_free(path);
+  if (rc < 0) return rc;
+  sdm_uuid_encode(&id, encoded);
+  memcpy(tag, encoded, SDM_SCRIPT_TAG_SIZE);
+  return 0;
 }
 
-int sdm_script_marker_save(const sdm_log *l) {
+int sdm_script_marker_read(const sdm_log *l, int64_t *deleted_ms) {
+  sdm_file_info info;
+  int rc = sdm_fs_info_in(l->fs, l->dir, SDM_SCRIPT_MARKER, &info);
+  if (rc < 0) return rc == SDM_NOT_FOUND ? 0 : rc;
+  *deleted_ms = info.modified_ms;
+  return 1;
+}
+
+int sdm_script_marker_save(const sdm_log *l, int64_t now) {
   sdm_file *f;
   int rc = sdm_fs_open_in(l->fs, l->dir, SDM_SCRIPT_MARKER, SDM_OPEN_WRITE | SDM_OPEN_CREATE, &f);
   if (rc < 0) return rc;
+  rc = l->fs->set_modified(f, now);
   l->fs->close(f);
-  return l->fs->sync_dir(l->fs, l->dir, NULL);
+  return rc == 0 ? l->fs->sync_dir(l->fs, l->dir, NULL) : rc;
 }

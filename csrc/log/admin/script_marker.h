@@ -1,5 +1,6 @@
-/* The marker file of a partition in which a policy script has deleted a key or a segment. A mirror
-** needs it to tell those deletions from a loss, because their tombstones are purged. */
+/* What a policy script's deletions leave behind, so that a mirror can tell them from a loss. Their
+** tombstones have a tag. Those are purged, so the partition also has a marker file, whose
+** modification time is that of the last deletion of a key or a segment. */
 #ifndef SDM_LOG_ADMIN_SCRIPT_MARKER_H
 #define SDM_LOG_ADMIN_SCRIPT_MARKER_H
 
@@ -7,10 +8,15 @@
 
 #define SDM_SCRIPT_MARKER "sediment.script-deleted"
 
-/* Returns 1 if the partition has it, 0, or a failure. */
-int sdm_script_marker_exists(const sdm_log *l);
+enum { SDM_SCRIPT_TAG_SIZE = 8 };
+
+/* Writes the start of the topic's id, which tells its own tombstones from copied ones. */
+int sdm_script_tag(const sdm_log *l, char tag[SDM_SCRIPT_TAG_SIZE]);
+
+/* Returns 1 and the time of the last deletion, 0 if there has been none, or a failure. */
+int sdm_script_marker_read(const sdm_log *l, int64_t *deleted_ms);
 
 /* Call it before a script's deletion. The file is durable when it returns 0. */
-int sdm_script_marker_save(const sdm_log *l);
+int sdm_script_marker_save(const sdm_log *l, int64_t now);
 
 #endif

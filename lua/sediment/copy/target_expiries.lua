@@ -1,7 +1,9 @@
--- Expiries in a local target. It appends tombstones for its own expired keys, between the records
--- of a copy or after them, and these count in the journal's `deleted`.
+-- Expiries in a local target. It appends tombstones for its own expired keys and for those that its
+-- policy script deletes, between the records of a copy or after them. These count in the journal's
+-- `deleted`.
 local core = require "sediment.core"
 local expired = require "sediment.metadata.expired"
+local policy_header = require "sediment.metadata.policy_header"
 local reader = require "sediment.copy.reader"
 local source_header = require "sediment.metadata.source_header"
 local unmarked = require "sediment.topic.unmarked_expiries"
@@ -52,7 +54,10 @@ end
 ---@param partition table
 ---@return boolean
 function target_expiries.are_possible(partition)
-  return not partition.target.is_cluster and partition.config["key.expiry"] == true
+  if partition.target.is_cluster then return false end
+  local deleted_ms, tag = partition.target:script_deletions(partition.p)
+  partition.script_tag = tag
+  return deleted_ms ~= nil or partition.config["key.expiry"] == true
 end
 
 local function each_record(partition, from, to)
@@ -67,6 +72,7 @@ end
 
 local function is_own_expiry(partition, record)
   if expired.is_marked(record.value, record.headers) then return #record.headers == 1 end
+  if policy_header.marks(partition.script_tag, record.value, record.headers) then return true end
   if not is_bare_tombstone(record) then return false end
   local topic, p = partition.target.topic, partition.p
   if not unmarked.is_before_upgrade(topic, p, record.offset) then return false end

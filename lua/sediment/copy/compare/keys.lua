@@ -20,6 +20,7 @@ local MAX_ROUNDS = 8
 ---@field scan fun(visit: function)
 ---@field is_foreign? fun(headers: table?, offset: integer): boolean of a record in the target
 ---@field is_unsent? fun(p: integer, offset: integer, timestamp: integer): boolean in the source
+---@field script_tag? string of the tombstones of the target's script
 ---@field may_expire? boolean the source has tombstones that do not apply to other sources
 ---@field now integer
 ---@field pace? fun(bytes: integer)
@@ -62,7 +63,7 @@ local function read_range(self, from, to, source, pace)
       if key then source.latest[key] = UNDECIDED end
     elseif key then
       source.latest[key] = summarize(self, key, value, timestamp, headers)
-      if self.is_foreign then source.times[key] = timestamp end
+      if self.is_foreign or self.is_unsent then source.times[key] = timestamp end
       if self.is_unsent then
         source.unsent[key] = self.is_unsent(self.p, offset, timestamp) or nil
       end
@@ -129,7 +130,7 @@ function compare_keys.find(self)
     end
     if field then found[field][key] = number end
     found.has_expired[key] = field == "only_target" and has_expired(self, headers) or nil
-    found.by_script[key] = field and policy_header.marks(value, headers) or nil
+    found.by_script[key] = field and policy_header.marks(self.script_tag, value, headers) or nil
     fields[key] = field or false
   end)
   for key, wanted in pairs(latest) do

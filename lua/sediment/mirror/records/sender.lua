@@ -36,10 +36,8 @@ function Sender:begin() origins.is_mutual(self.session) end
 
 function Sender:begin_pass()
   local session = self.session
-  if self.target_count ~= session.source.count then
-    session.target:grow(session.source.count)
-    session.target.log:inherit_partitionings(session.source.log)
-  end
+  if self.target_count ~= session.source.count then session.target:grow(session.source.count) end
+  session.target.log:inherit_partitionings(session.source.log)
   self.target_count = session.source.count
   self.config_check:check()
 end

@@ -101,14 +101,15 @@ end
 -- Returns the position of each row in the target, or UNDECIDED for another source's key. The second
 -- result has, for each key that ends in a tombstone, whether a script has asked for that.
 local function read_target(session)
-  local positions, by_script = {}, {}
+  local positions, by_script, log, tag = {}, {}, session.target.log, nil
+  for p = 0, log:count() - 1 do tag = tag or select(2, log:script_deletions(p)) end
   session.rows.writer:scan(function(key, row, at, is_ours, _, headers)
     if not is_ours then
       positions[key] = UNDECIDED
     elseif row then
       positions[key], by_script[key] = at or "", nil
     else
-      positions[key], by_script[key] = nil, policy_header.marks(nil, headers)
+      positions[key], by_script[key] = nil, policy_header.marks(tag, nil, headers)
     end
   end)
   return positions, by_script
@@ -132,11 +133,13 @@ end
 local function script_deletion_test(session, by_script)
   local is_unsent = script_deletions.unsent_test(session)
   if not is_unsent then return function() return false end end
-  local may_be_traceless =
-    script_deletions.in_any_partition(session.target, script_deletions.may_be_traceless)
+  local traceless_until = -math.huge
+  for p = 0, session.target.log:count() - 1 do
+    traceless_until = math.max(traceless_until, script_deletions.traceless_until(session.target, p))
+  end
   return function(key, row)
     if is_unsent(row.p, row.offset, row.timestamp) then return false end
-    if by_script[key] == nil then return may_be_traceless end
+    if by_script[key] == nil then return row.timestamp <= traceless_until end
     return by_script[key]
   end
 end
