@@ -84,6 +84,18 @@ int sdm_run_file_open(sdm_store *s, const void *name, size_t size, sdm_run_file 
   return rc;
 }
 
+int sdm_run_file_is_locked(sdm_store *s, const void *name, size_t size) {
+  sdm_run_file f;
+  char lock_name[NAME_SIZE + sizeof ".lock"];
+  int rc = sdm_store_check(s);
+  if (rc < 0) return rc;
+  set_name(&f, name, size);
+  snprintf(lock_name, sizeof lock_name, "%.*s.lock", (int)NAME_SIZE, f.name);
+  rc = sdm_fs_probe_lock_in(s->env.fs, s->env.root, lock_name, BYTE_RUN);
+  if (rc == SDM_NOT_FOUND) return 0;
+  return rc < 0 ? rc : rc == SDM_LOCK_EXCLUSIVE;
+}
+
 int sdm_run_file_inspect(sdm_store *s, const char *file, sdm_run_file **out) {
   const char *suffix = suffix_of(file);
   if (!is_checkpoint(suffix)) return sdm_fail(SDM_NOT_FOUND, "%s is not a checkpoint", file);

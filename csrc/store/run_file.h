@@ -16,6 +16,9 @@ typedef struct sdm_run_file sdm_run_file;
 int sdm_run_file_open(sdm_store *s, const void *name, size_t size, sdm_run_file **out);
 void sdm_run_file_close(sdm_run_file *f); /* accepts NULL */
 
+/* Returns 1 if a run has the lock, or else 0. It takes no lock, and needs only read access. */
+int sdm_run_file_is_locked(sdm_store *s, const void *name, size_t size);
+
 /* `graphs` points into `bytes`. SDM_NOT_FOUND, SDM_CORRUPT, SDM_UNSUPPORTED. */
 int sdm_run_file_read(sdm_run_file *f, sdm_buf *bytes, sdm_run_graphs *graphs);
 

@@ -199,6 +199,13 @@ static int checkpoint_remove(lua_State *L) {
   return push_count(L, sdm_run_file_remove(sdml_store_check(L, 1)->store, name, size));
 }
 
+/* core.checkpoint_probe(store, name) -> 1 if it is locked, or else 0 | nil, message, code */
+static int checkpoint_probe(lua_State *L) {
+  size_t size;
+  const char *name = luaL_checklstring(L, 2, &size);
+  return push_count(L, sdm_run_file_is_locked(sdml_store_check(L, 1)->store, name, size));
+}
+
 /* core.checkpoints_remove_unfinished(store) -> 0 | nil, message, code */
 static int checkpoints_remove_unfinished(lua_State *L) {
   return push_count(L, sdm_run_files_remove_unfinished(sdml_store_check(L, 1)->store));
@@ -247,6 +254,7 @@ void sdml_add_checkpoints(lua_State *L) {
   static const luaL_Reg meta[] = {{"__gc", checkpoint_close}, {NULL, NULL}};
   static const luaL_Reg functions[] = {
       {"checkpoint_open", checkpoint_open},
+      {"checkpoint_probe", checkpoint_probe},
       {"checkpoint_remove", checkpoint_remove},
       {"checkpoint_inspect", checkpoint_inspect},
       {"checkpoints_remove_unfinished", checkpoints_remove_unfinished},

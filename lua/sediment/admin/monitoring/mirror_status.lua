@@ -47,6 +47,14 @@ mirror_status.started = setmetatable({}, { __mode = "k" }) ---@type table<table,
 ---@return string
 function mirror_status.peer(path, topic) return status_text.shorten(path .. " " .. topic) end
 
+--- The name of the lock that a running mirror holds in a local target.
+---@param topic string of the target
+---@param source_id? string
+---@return string
+function mirror_status.target_lock(topic, source_id)
+  return "\0mirror to " .. topic .. "/" .. (source_id or "")
+end
+
 local host ---@type string?
 
 local function read_host_name()

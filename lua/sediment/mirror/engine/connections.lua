@@ -1,11 +1,11 @@
 -- The stores of a mirror, and the locks that let one process of a machine run it.
 local Scheduler = require "sediment.scheduler"
-local Target = require "sediment.mirror.target"
 local address = require "sediment.base.address"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
 local guard = require "sediment.scheduler.guard"
+local mirror_status = require "sediment.admin.monitoring.mirror_status"
 local new_open = require "sediment.api.open"
 local tasks = require "sediment.scheduler.tasks"
 
@@ -132,7 +132,7 @@ local function try_lock(self, role, store, name)
 end
 
 local function target_lock_name(settings)
-  return "\0mirror to " .. Target.key_of(settings.target_topic, settings.source_id)
+  return mirror_status.target_lock(settings.target_topic, settings.source_id)
 end
 
 --- Returns false while another process of this machine runs the mirror.
