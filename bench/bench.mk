@@ -53,6 +53,7 @@ bench:  ## run the local benchmarks, against the machine's limits and other stor
 	@$(MAKE) bench-jobs
 	@$(MAKE) bench-queue
 	@LUA54='$(LUA54)' LUAJIT='$(LUAJIT)' bench/produce.sh $(COUNT)
+	@$(MAKE) bench-load
 	@$(MAKE) bench-reads
 	@$(MAKE) bench-lookups
 	@$(MAKE) bench-wakeups
@@ -197,6 +198,12 @@ bench-tiering:  ## move data through a failing S3 server, and compare scans with
 	@sh tools/install-deps.sh
 	@$(MAKE) $(PARALLEL) built build/bench/remote_scan
 	@eval "$$(sh tools/env.sh '$(LUA)')"; sh tools/s3-server.sh run '$(LUA)' bench/tiering.lua $(MB)
+
+.PHONY: bench-load
+bench-load:  ## compare sediment load with sqlite3, at two sizes (COUNT='200000 2000000')
+	@sh tools/install-deps.sh bench
+	@$(MAKE) $(PARALLEL) built
+	@LUA54='$(LUA54)' LUAJIT='$(LUAJIT)' bench/load.sh $(COUNT)
 
 .PHONY: bench-shipping
 bench-shipping:  ## compare on_batch with on_record, and shipping from nginx with access_log

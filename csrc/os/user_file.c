@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "base/err.h"
+#include "os/signals.h"
 
 enum { FILE_MAX = 16 << 20 };
 
@@ -91,10 +92,14 @@ static void remove_if_stale(const char *path) {
   close(fd);
 }
 
+static const char *temporary_directory(void) {
+  const char *path = getenv("TMPDIR");
+  return path && *path ? path : "/tmp";
+}
+
 int sdm_temporary_create(char *path) {
   static const char PREFIX[] = "sediment-dry-run-";
-  const char *parent = getenv("TMPDIR");
-  if (!parent || !*parent) parent = "/tmp";
+  const char *parent = temporary_directory();
   DIR *dir = opendir(parent);
   for (struct dirent *entry; dir && (entry = readdir(dir));) {
     snprintf(path, PATH_MAX, "%s/%s", parent, entry->d_name);
@@ -106,3 +111,40 @@ int sdm_temporary_create(char *path) {
   if (fd >= 0 && flock(fd, LOCK_EX) == 0 && mkdirat(fd, "disposable-store", 0700) == 0) return 0;
   return sdm_fail_errno(errno, "cannot create a temporary directory in %s", parent);
 }
+
+static int fail_anonymous(int error, const char *verb) {
+  return sdm_fail_errno(error, "cannot %s a temporary file in %s (see $TMPDIR)", verb,
+                        temporary_directory());
+}
+
+int sdm_anonymous_file_create(int *file) {
+  char path[PATH_MAX];
+  *file = open(temporary_directory(), O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
+  if (*file >= 0) return 0;
+  /* Some file systems lack O_TMPFILE. */
+  snprintf(path, sizeof path, "%s/sediment-XXXXXX", temporary_directory());
+  *file = mkostemp(path, O_CLOEXEC);
+  if (*file < 0) return fail_anonymous(errno, "create");
+  unlink(path);
+  return 0;
+}
+
+int sdm_anonymous_file_write(int file, const void *bytes, size_t size, int64_t position) {
+  for (size_t done = 0; done < size;) {
+    ssize_t n = sdm_pwrite(file, (const char *)bytes + done, size - done, position + (off_t)done);
+    if (n < 0 && errno != EINTR) return fail_anonymous(errno, "write");
+    if (n > 0) done += (size_t)n;
+  }
+  return 0;
+}
+
+int sdm_anonymous_file_read(int file, void *bytes, size_t size, int64_t position) {
+  for (size_t done = 0; done < size;) {
+    ssize_t n = pread(file, (char *)bytes + done, size - done, position + (off_t)done);
+    if (n == 0 || (n < 0 && errno != EINTR)) return fail_anonymous(n == 0 ? EIO : errno, "read");
+    if (n > 0) done += (size_t)n;
+  }
+  return 0;
+}
+
+void sdm_anonymous_file_close(int file) { close(file); }

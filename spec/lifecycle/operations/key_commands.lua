@@ -1,4 +1,5 @@
--- `sediment put`, `delete` and `produce`, beside a shared table that is read without an update.
+-- `sediment put`, `delete`, `load` and `produce`, beside a shared table that is read without an
+-- update.
 local draw = require "lifecycle.draw"
 local fault = require "lifecycle.fault"
 local handles = require "lifecycle.handles"
@@ -25,10 +26,23 @@ local function check_reader(world, reader, topic)
   if result then model.check_key(topic, "a table after a command", reader.key, result.value) end
 end
 
+local function words_of(world, step, topic, value)
+  if not step.loads then
+    local command = value and "put" or "delete"
+    return { command, "--store=store", topic.name, step.key, model.encode(value) }
+  end
+  local file = assert(io.open(world.directory .. "/row.csv", "w"))
+  assert(file:write(('k,v\n%s,"%s"\n'):format(step.key, (model.encode(value):gsub('"', '""')))))
+  assert(file:close())
+  return {
+    "load", "--store=store", topic.name, "row.csv", "--key=k", "--value=v", "--keep-missing",
+    "--drop-fields",
+  }
+end
+
 local function write(world, step, topic, value)
   local reader, old = open_reader(world, step, topic), model.values(topic)[step.key]
-  local words = { value and "put" or "delete", "--store=store", topic.name, step.key }
-  words[5] = model.encode(value)
+  local words = words_of(world, step, topic, value)
   local done, outcome, errors = world:command(words, true, step.crash)
   local clean = world:time "command" -- The command also runs overdue maintenance.
   if outcome == "failed" then
@@ -57,6 +71,17 @@ steps.write_by_command = {
   run = function(world, step, topic)
     if not has_commands(world) then return "skipped" end
     write(world, step, topic, not step.tombstone and world:new_value() or nil)
+  end,
+}
+
+steps.load = {
+  weight = 1,
+  draw = function(r) return draw.keyed(r, { crash = draw.crash(r, 10) }) end,
+  run = function(world, step, topic)
+    if not world:command_has_release "0.9.0" then return "skipped" end
+    step = model.copy(step)
+    step.loads = true
+    write(world, step, topic, world:new_value())
   end,
 }
 

@@ -84,7 +84,7 @@ function survivors.read(store, query)
   if not topic then return nil end
   local winners, message, code = errors.catch(read, topic, query)
   if code == "temporary_file" then
-    local warning = "warning: cannot use a temporary file (%s), so deleted keys take memory"
+    local warning = "warning: cannot use a temporary file, so deleted keys take memory: %s"
     text.complain("sediment dump", warning:format(message))
   end
   if winners and query.at then

@@ -10,8 +10,7 @@ local REMEDY = "to get the latest values, load the output of `sediment dump --js
   .. "topic"
 local MOVED = "the key %s has records in several partitions of the input, and an older one came "
   .. "last, so it wins in tables and compaction; " .. REMEDY
-local UNCHECKED = "cannot check whether each key of the input ends with its latest value: the "
-  .. "temporary file: %s"
+local UNCHECKED = "cannot check whether each key of the input ends with its latest value: %s"
 
 ---@class sediment.moved_keys
 ---@field private spill? sediment.spill its offsets are the positions in the input

@@ -12,7 +12,7 @@ local unicode = require "sediment.base.unicode"
 ---@field peeked? string what the next read returns
 ---@field started? boolean
 ---@field partial_mark string the start of a line that may turn out to be a byte order mark
----@field in_line? boolean the text so far ends in the middle of a line
+---@field last_byte string of the text so far; a line break before the first
 ---@field ended? boolean
 ---@field high? integer in UTF-16, the position of the high byte in each pair: 0 or 1
 local Source = {}
@@ -36,7 +36,7 @@ function Source.new(file, on_read)
   local size = file ~= io.stdin and file:setvbuf "no" and file:seek "end" or 0
   if size > 0 then file:seek "set" end
   local self = { file = file, bytes = 0, on_read = on_read, held = "", partial_mark = "" }
-  self.size = size > 0 and size or nil
+  self.size, self.last_byte = size > 0 and size or nil, "\n"
   return setmetatable(self, Source)
 end
 
@@ -55,12 +55,12 @@ end
 ---@param text string
 ---@return string
 local function without_marks(self, text)
-  local before = self.in_line and " " or "\n"
+  local before = self.last_byte == "\n" and "\n" or " "
   if self.partial_mark ~= "" then text = self.partial_mark .. text end
   if text:find(MARK, 1, true) then text = (before .. text):gsub("\n" .. MARK, "\n"):sub(2) end
   self.partial_mark = not self.ended and (before .. text:sub(-3)):match "\n(\239\187?)$" or ""
   if self.partial_mark ~= "" then text = text:sub(1, -1 - #self.partial_mark) end
-  if text ~= "" then self.in_line = text:sub(-1) ~= "\n" end
+  if text ~= "" then self.last_byte = text:sub(-1) end
   return text
 end
 
@@ -123,5 +123,9 @@ function Source:peek(size)
   self.peeked = self:read(size)
   return self.peeked or ""
 end
+
+--- Call it at the end of the input.
+---@return boolean
+function Source:has_final_line_break() return self.last_byte == "\n" or self.last_byte == "\r" end
 
 return Source
