@@ -74,7 +74,7 @@ local COMMANDS = {
   "put scratch k v", "delete scratch k", "queue mail", "queue mail senders --retry-dead",
   "get rates USD", "dump rates", "segments requests --batches", "explain rates", "plan", "defaults",
   "compact rates", "metrics", "report -o report.html", "help", "completion bash", "tier",
-  "trim requests --before 3650d",
+  "trim requests --before 3650d", "load days rates.csv --key Date",
   'restore "file://$PWD/tier" restored-ROUND', "topics scratch --delete",
 }
 
