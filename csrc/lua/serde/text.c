@@ -63,6 +63,25 @@ static int json_scan(lua_State *L) {
   return after ? 1 : 3;
 }
 
+/* core.json_split(text, position, the likely number of members) -> the position after the value,
+** the names and the texts of its members, the line feeds in it | nil unless it is valid */
+static int json_split(lua_State *L) {
+  size_t size;
+  const char *text = luaL_checklstring(L, 1, &size);
+  int width = (int)luaL_checkinteger(L, 3);
+  lua_settop(L, 2);
+  lua_createtable(L, width, 0);
+  lua_createtable(L, width, 0);
+  bool is_valid = json_scan(L) == 1;
+  if (!is_valid) return 0;
+  const char *p = text + lua_tointeger(L, 2) - 1, *after = text + lua_tointeger(L, -1) - 1;
+  lua_Integer line_feeds = 0;
+  for (; (p = memchr(p, '\n', (size_t)(after - p))); p++) line_feeds++;
+  lua_insert(L, NAMES);
+  lua_pushinteger(L, line_feeds);
+  return 4;
+}
+
 static void add_by_name(void *context, const sdm_json_member *m) {
   lua_State *L = context;
   push_name(L, m);
@@ -283,9 +302,14 @@ static int time_text(lua_State *L) {
   return 1;
 }
 
-const luaL_Reg sdml_json_text_functions[] = {
-    {"json_scan", json_scan},     {"json_rewrite", json_rewrite},
-    {"json_object", json_object}, {"json_unquote", json_unquote},
-    {"json_minify", json_minify}, {"is_utf8", is_utf8},
-    {"from_base64", from_base64}, {"decimal_text", decimal_text},
-    {"time_text", time_text},     {NULL, NULL}};
+const luaL_Reg sdml_json_text_functions[] = {{"json_scan", json_scan},
+                                             {"json_rewrite", json_rewrite},
+                                             {"json_object", json_object},
+                                             {"json_unquote", json_unquote},
+                                             {"json_minify", json_minify},
+                                             {"is_utf8", is_utf8},
+                                             {"from_base64", from_base64},
+                                             {"decimal_text", decimal_text},
+                                             {"time_text", time_text},
+                                             {"json_split", json_split},
+                                             {NULL, NULL}};

@@ -13,22 +13,35 @@ fields.ROLES = { "key", "value", "timestamp" }
 ---@return string
 local function loose(name) return (name:lower():gsub("\194\160", ""):gsub("[%s_-]", "")) end
 
+---@param names string[]
+---@param wanted string
+---@return integer? index of the first match
+---@return boolean? is_repeated
+local function index_of(names, wanted)
+  local found
+  for i = 1, #names do
+    if names[i] == wanted then
+      if found then return found, true end
+      found = i
+    end
+  end
+  return found
+end
+
 --- An exact match wins. Otherwise letter case, spaces, dashes and underscores are ignored.
 ---@param names string[]
 ---@param wanted string
 ---@return integer? index
 ---@return string? problem
 function fields.find(names, wanted)
-  for _, fold in ipairs { tostring, loose } do
-    local found, folded = nil, fold(wanted)
-    for i, name in ipairs(names) do
-      if fold(name) == folded then
-        if found then return nil, ("several fields are named '%s'"):format(wanted) end
-        found = i
-      end
-    end
-    if found then return found end
+  local found, is_repeated = index_of(names, wanted)
+  if not found then
+    local loose_names = {}
+    for i, name in ipairs(names) do loose_names[i] = loose(name) end
+    found, is_repeated = index_of(loose_names, loose(wanted))
   end
+  if is_repeated then return nil, ("several fields are named '%s'"):format(wanted) end
+  if found then return found end
   local known = unicode.abbreviate(table.concat(names, ", "), 300)
   return nil, ("there is no field '%s'; the fields are: %s"):format(wanted, known)
 end
