@@ -200,7 +200,7 @@ bench-tiering:  ## move data through a failing S3 server, and compare scans with
 	@eval "$$(sh tools/env.sh '$(LUA)')"; sh tools/s3-server.sh run '$(LUA)' bench/tiering.lua $(MB)
 
 .PHONY: bench-load
-bench-load:  ## compare sediment load with sqlite3, at two sizes (COUNT='200000 2000000')
+bench-load:  ## compare sediment load with sqlite3, at two sizes (COUNT='100000 1000000')
 	@sh tools/install-deps.sh bench
 	@$(MAKE) $(PARALLEL) built
 	@LUA54='$(LUA54)' LUAJIT='$(LUAJIT)' bench/load.sh $(COUNT)

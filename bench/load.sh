@@ -8,7 +8,7 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 cd "$work"
 export TIMEFORMAT='%U %S'
-[ $# -gt 0 ] || set -- 200000 2000000
+[ $# -gt 0 ] || set -- 100000 1000000
 
 export_rows() {                           # export_rows ROWS PERCENT_CHANGED
     awk -v rows="$1" -v percent="$2" 'BEGIN {

@@ -14,9 +14,6 @@ function shipping.start()
     retention_ms = "1h", retention_groups = { "ship" }, retention_bytes = "10GiB",
     segment_bytes = "64MiB",
   }))
-  assert(store:topic("rejected", {
-    retention_ms = "30d", retention_bytes = "1GiB", segment_bytes = "64MiB",
-  }))
   assert(store:job(script))
 end
 

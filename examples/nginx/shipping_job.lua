@@ -1,7 +1,8 @@
 -- shipping_job.lua: posts the entries as NDJSON.
 local HOST, PORT, PATH = "127.0.0.1", 8686, "/logs"
 local TIMEOUT_MS = 5000 -- A reload waits for the call that is in progress.
-local REJECTS_FOR_GOOD = { [400] = true, [413] = true, [422] = true }
+local REJECTS_FOR_GOOD = { [400] = true, [422] = true }
+local REJECTED = { retention_ms = "30d", retention_bytes = "1GiB", segment_bytes = "64MiB" }
 local HEAD = "POST %s HTTP/1.0\r\nHost: %s\r\nContent-Type: application/x-ndjson\r\n" ..
   "Content-Length: %d\r\n\r\n"
 
@@ -16,7 +17,8 @@ local function post(body)
   return tonumber(line:match "^HTTP/%S+ (%d+)") or 0, line
 end
 
-local function set_aside(rejected, records, reason)
+local function set_aside(store, records, reason)
+  local rejected = assert(store:topic("rejected", REJECTED))
   for _, record in ipairs(records) do assert(rejected:append(record.key, record.value)) end
   assert(rejected:flush())
   ngx.log(ngx.ERR, "shipping: ", #records, " entries are in the topic rejected: ", reason)
@@ -24,14 +26,14 @@ end
 
 return {
   group = "ship", topics = { "requests" },
-  batch = { max = 500, wait_ms = "1s" },
-  init = function(state, store) state.rejected = assert(store:topic "rejected") end,
+  batch = { max = 500, max_bytes = "1MiB", wait_ms = "1s" },
+  init = function(state, store) state.store = store end,
   on_batch = function(records, state)
     local lines = {}
-    for i, record in ipairs(records) do lines[i] = record.value end
+    for _, record in ipairs(records) do lines[#lines + 1] = record.value end
     local status, line = post(table.concat(lines, "\n") .. "\n")
     if REJECTS_FOR_GOOD[status] then
-      set_aside(state.rejected, records, line)
+      set_aside(state.store, records, line)
     elseif status < 200 or status > 299 then
       return nil, line
     end

@@ -173,6 +173,40 @@ describe("a job with on_batch", function()
     for p = 0, 2 do assert.matches(("t%%-%d: offsets 0 to 2 were deleted"):format(p), warnings) end
   end)
 
+  for _, order in ipairs { false, "timestamp" } do
+    it("sends no record after a newer one of another member, order " .. tostring(order), function()
+      assert(input:alter { partitions = 2 })
+      for n = 1, 8 do fill(n, n, { partition = n % 2 }) end
+      local sent, is_down = { [0] = {}, {} }, true
+      start { order = order or nil, idle_ms = order and 0 or nil, on_batch = function(records)
+        if is_down then return false end
+        for _, r in ipairs(records) do table.insert(sent[r.partition], r.offset) end
+      end }
+      repeat assert(job:run(1)) until job:stats().state == "retrying"
+      local other = assert(store:consumer { group = "g", topics = { "t" } })
+      local records = {}
+      for _ = 1, 5000 do
+        assert(job:run(1))
+        records = assert(other:poll())
+        if records[1] then break end
+      end
+      for _, r in ipairs(records) do table.insert(sent[r.partition], r.offset) end
+      assert(other:commit() and other:close())
+      is_down = false
+      assert(job:wait(60000))
+      assert.same({ { [0] = { 0, 1, 2, 3 }, { 0, 1, 2, 3 } }, 4 }, { sent, job:stats().records })
+    end)
+  end
+
+  it("commits nothing whose append_async to another store has failed", function()
+    local out = support.topic { max_message_bytes = 100 }
+    fill(1, 1)
+    fixture.fails("too_large", "append_async failed", script { on_batch = function()
+      out:append_async(nil, ("x"):rep(200))
+    end })
+    assert.equal(0, committed())
+  end)
+
   it("resumes on a compacted topic whose tombstones were purged before it began", function()
     assert(input:alter { cleanup_policy = "compact" })
     fill(1, 3)
@@ -208,7 +242,7 @@ describe("a job with on_batch", function()
     answer = function() return nil, "status 503 <b>" end
     start()
     until_calls(1)
-    assert.matches("job 'g': retrying: .*status 503 <b>", (command "groups"))
+    assert.matches("\ng +1 +1 +retrying: .*status 503 <b>", (command "groups"))
     assert.matches("job: retrying: .*status 503 <b>", (command("groups", "g")))
     assert.matches('"state":"retrying"', (command("groups", "g", "--json")), 1, true)
     local page = report()

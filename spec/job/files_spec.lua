@@ -75,18 +75,43 @@ describe("a script file of store:job", function()
     own:close()
   end)
 
-  for title, size in pairs { flush = 1, ["write that empties the buffer"] = 65536 } do
-    it("repeats its records after a failed " .. title, function()
-      fill_disk()
-      local export = ("on_record = function(r) out:write(r.value:rep(%d)) end"):format(size)
-      local job = start(write("local out = io.open(PATH, 'a')", export))
-      assert.matches("cannot write to a file that the script opened", await_retry(job))
-      assert.equal(0, committed())
-      free_disk()
-      assert(job:wait(60000))
-      assert.equal("123", (exported():gsub("1+", "1"):gsub("2+", "2"):gsub("3+", "3")))
-    end)
-  end
+  it("has its changes to io reach the program", function()
+    local before = io.stderr
+    finally(function() rawset(io, "stderr", before) end)
+    assert(start(write("io.stderr = io.stdout", "on_record = function() end")):wait())
+    assert.equal(io.stdout, io.stderr)
+  end)
+
+  it("repeats its records after a failed flush", function()
+    fill_disk()
+    local job = start(write("local out = io.open(PATH, 'a')", EXPORT))
+    assert.matches("cannot write to a file that the script opened", await_retry(job))
+    assert.equal(0, committed())
+    free_disk()
+    assert(job:wait(60000))
+    assert.equal("123", exported())
+  end)
+
+  it("stops after a failed flush if a new run would empty its file", function()
+    fill_disk()
+    local path = write("local out = io.open(PATH, 'w')", EXPORT)
+    fixture.fails("io", 'would retry if .* mode "a"', path)
+    assert.equal(0, committed())
+  end)
+
+  it("continues with a warning after a failure of its own flush", function()
+    fill_disk()
+    local export = "on_record = function(r) out:write(r.value) out:flush() end"
+    local stats = assert(fixture.drain(write("local out = io.open(PATH, 'a')", export)))
+    assert.same({ 3, 1 }, { committed(), #stats.warnings })
+    assert.matches("dropped any buffered output", stats.warnings[1])
+  end)
+
+  it("keeps no file of a failed call of on_batch open", function()
+    local leaking = "on_batch = function() OUT[io.open(PATH, 'a')] = true error 'down' end"
+    await_retry(start(write("OUT = setmetatable({}, { __mode = 'k' })", leaking)))
+    for file in pairs(rawget(_G, "OUT")) do assert.not_equal("file", io.type(file)) end
+  end)
 
   it("commits no earlier record after it has failed on a write", function()
     fill_disk()
@@ -170,6 +195,13 @@ describe("a script file of store:job", function()
       assert.matches("s.lua:2: .*|script$", failure(write("a typo", EXPORT)))
       assert.matches("s.lua:2: no|script$", failure(write("error 'no'", EXPORT)))
       assert.matches("unknown field 'on_recrod'.*|script$", failure(write("", "on_recrod = print")))
+      for pattern, fields in pairs {
+        ["tables: x: .*'fromat'"] = "tables = { x = { fromat = 'json' } }",
+        ["windows: w: .*'size'"] = "windows = { w = { size = 1 } }",
+        ["a b"] = "dead_letter = 'a b'",
+      } do
+        assert.matches(pattern .. ".*|script$", failure(write("", fields .. ", " .. EXPORT)))
+      end
       assert.matches("group: a name.*|script$", failure(write("GROUP = ''", EXPORT)))
       assert.matches("#1 to 'job_script'", support.raised(sediment.job_script, {}))
     end)

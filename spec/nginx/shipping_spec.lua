@@ -129,7 +129,7 @@ describe("the guide to shipping logs", function()
     start_receiver()
     await_answer "503"
     local groups = scripts.sediment(nginx.folder, "groups", "--store", "store")
-    assert.matches("job 'ship': retrying: ", groups)
+    assert.matches("ship +1 +[%d,]+ +retrying: ", groups)
     set_mode "200"
     await_answer "200"
     for _ = 1, 3 do nginx:reload() end

@@ -85,18 +85,12 @@ local function note_handled(run, span, to)
   run.progress:add_many(to - first, (buffer:measure(first, to - 1)))
 end
 
--- Sends the batch if the span's next record does not fit. Returns the last index that then fits.
-local function make_room(run, span, last)
-  if not run.shipment:can_take(span.first) then commit(run) end
-  return run.source.buffer:fit(span.first, last, run.shipment:room())
-end
-
 -- Handles some records of a span, and removes them from it.
 local function handle(run, span)
   local buffer, topic, p, output = run.source.buffer, span.topic, span.partition, run.output
   local first, began = span.first, run.now()
   local last = math.min(span.last, first + run.stride - 1)
-  if run.shipment then last = make_room(run, span, last) end
+  if run.shipment then last = buffer:fit(first, last, run.shipment:room()) end
   if run.formats then last = formats.fetch(run.formats, buffer, span, first, last) end
   if output then output.index = first - 1 end
   run.calling = span
@@ -140,7 +134,8 @@ local function handle_all(run)
       run.in_hand = false
       return true
     end
-    handle(run, span)
+    local is_batch_full = run.shipment and not run.shipment:can_take(span.first)
+    if is_batch_full then commit(run) else handle(run, span) end
     if span.first > span.last then run.span = run.span + 1 end
     schedule.keep_time(run)
     if must_pause(run) then break end
@@ -228,6 +223,11 @@ local function has_more(run, has_read)
   return run.is_cluster and errors.must(run.source.consumer.backend:await_rebalance())
 end
 
+-- Returns whether a rebalance has discarded the batch, so that the run has more to read.
+local function send_last_batch(run)
+  return run.shipment ~= nil and commit(run) and run.shipment.is_rewound
+end
+
 -- Returns whether the run, or its replay, continues.
 local function advance(run, until_ms, wait_ms)
   allow_slice(run, until_ms)
@@ -251,7 +251,7 @@ local function advance(run, until_ms, wait_ms)
   if is_commit_due(run, has_read) then schedule.commit_if_affordable(run) end
   schedule.keep_time(run)
   run.progress:tick()
-  return has_more(run, has_work)
+  return has_more(run, has_work) or send_last_batch(run)
 end
 
 -- A run has recovered once it has committed the work that failed. Its input may have shrunk since.

@@ -30,6 +30,22 @@ local watched
 pending.DUE_MAX = DUE_MAX
 pending.is_watched = false               -- whether pending.watch_all has been called
 
+--- The jobs that wait for their scripts' appends, to any store; see job/hosted/appends.lua.
+local owners = setmetatable({}, { __mode = "k" })
+pending.has_owners = false -- Compiled code can check this, but cannot call `calling_owner`.
+
+function pending.set_owner(owner, is_owner)
+  owners[owner] = is_owner or nil
+  pending.has_owners = next(owners) ~= nil
+end
+
+--- The one whose script is running, if any.
+function pending.calling_owner()
+  for owner in pairs(owners) do
+    if owner:is_calling() then return owner end
+  end
+end
+
 -- ------------------------------------------------------------------------------------------------------------------------------- reports
 
 local Reports = {}
@@ -61,10 +77,10 @@ function Reports:is_busy()
   return true, ("append_async: %d delivery reports are waiting for on_done: call store:deliver()"):format(DUE_MAX), "busy"
 end
 
---- Offers a new pending object to the store's jobs; see job/hosted/appends.lua.
-function Reports:attribute(p)
-  if not self.life.append_owners then return end
-  for owner in pairs(self.life.append_owners) do owner:claim(p) end
+--- Gives a new pending object to the job whose script is making the call, if there is one.
+function Reports.attribute(_, p)
+  local owner = pending.calling_owner()
+  if owner then owner:claim(p) end
 end
 
 --- A place, p.place, for one whose append is about to begin.

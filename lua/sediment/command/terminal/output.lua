@@ -179,11 +179,14 @@ function output.begin_call()
 end
 
 --- Flushes every file written to, and returns the first of those failures.
+---@param has_failed boolean the call itself
 ---@return string?
-function output.end_call()
+function output.end_call(has_failed)
   output.flush()
-  require("sediment.core").excuse_sigpipe(false)
   local failure = assert(call).failure
+  -- Retries allocate too little to start a collection, so each would keep a file or a process.
+  if has_failed or failure then collectgarbage() end
+  require("sediment.core").excuse_sigpipe(false)
   call = nil
   return failure
 end

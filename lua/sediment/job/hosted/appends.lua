@@ -1,5 +1,5 @@
--- The calls of append_async that a job's script has made. The job commits only after those have
--- succeeded, and does not depend on the appends of the rest of the program.
+-- The calls of append_async that a job's script has made, to any store. The job commits only after
+-- those have succeeded, and does not depend on the appends of the rest of the program.
 local check = require "sediment.base.check"
 local deep_copy = require "sediment.base.deep_copy"
 local errors = require "sediment.base.errors"
@@ -10,7 +10,8 @@ local FAILED = "append_async failed: "
 local FOREIGN_CALLBACK = "an on_done of the program has raised an error: "
 
 ---@class sediment.job.appends
----@field life table of the store
+---@field life table of the job's store
+---@field reports table<table, true> of the stores that the script has appended to
 ---@field is_script_running fun(): boolean
 ---@field notify sediment.notify
 ---@field in_flight table<table, true> pending objects
@@ -30,17 +31,20 @@ Appends.__index = Appends
 function Appends.new(life, is_script_running, notify)
   local self = setmetatable({
     life = life, is_script_running = is_script_running, notify = notify, in_flight = {},
-    failed = {}, records = 0, since = transient.checkpoint(),
+    failed = {}, reports = setmetatable({}, { __mode = "k" }), records = 0,
+    since = transient.checkpoint(),
   }, Appends)
-  life.append_owners = life.append_owners or setmetatable({}, { __mode = "k" })
-  life.append_owners[self] = true
+  pending.set_owner(self, true)
   return self
 end
 
-function Appends:close()
-  local owners = self.life.append_owners
-  owners[self] = nil
-  if not next(owners) then self.life.append_owners = nil end
+function Appends:close() pending.set_owner(self, false) end
+
+--- Whether the running code is the script's.
+---@return boolean
+function Appends:is_calling()
+  if self.is_own_callback ~= nil then return self.is_own_callback end
+  return self.is_script_running()
 end
 
 -- Any part of the program may call it, by store:deliver.
@@ -56,12 +60,10 @@ local function own_callback(self, on_done)
   end
 end
 
---- Is called with each new pending object of the store.
+--- Is called with each new pending object of the script.
 ---@param p table
 function Appends:claim(p)
-  local is_own = self.is_own_callback
-  if is_own == nil then is_own = self.is_script_running() end
-  if not is_own then return end
+  self.reports[p.reports] = true
   p.owner, p.record, p.on_done = self, self.record, p.on_done and own_callback(self, p.on_done)
   if p.is_done then return self:note_result(p) end
   self.in_flight[p] = true
@@ -136,9 +138,15 @@ end
 
 -- The callbacks of a store share one queue.
 local function call_callbacks(self)
-  if not self.life.reports then return end
+  local all, first = { self.life.reports }, nil
+  for reports in pairs(self.reports) do
+    if reports ~= self.life.reports then all[#all + 1] = reports end
+  end
   self.is_own_callback = false
-  local first = pending.call_all(self.life.reports)
+  for _, reports in ipairs(all) do
+    local raised = pending.call_all(reports)
+    first = first or raised
+  end
   self.is_own_callback = nil
   if self.raised then
     local raised = self.raised[1]

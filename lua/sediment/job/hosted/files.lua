@@ -9,8 +9,11 @@ local core = require "sediment.core"
 local file_failure = require "sediment.base.file_failure"
 local transient = require "sediment.base.transient"
 
-local io_type = io.type
+local io_type, default_output = io.type, io.output
 local EARLIER_WRITE = file_failure.of_write "an earlier write has failed"
+local BUFFER_DROPPED = "a write to a file that the script opened has failed, and has dropped " ..
+  'any buffered output of earlier records; check each write, or call file:setvbuf "no"'
+local NO_RETRY = '; the job would retry if the script opened its files in the mode "a"'
 
 --- What all jobs of a script have in common.
 ---@class sediment.job.opened_files
@@ -19,11 +22,15 @@ local EARLIER_WRITE = file_failure.of_write "an earlier write has failed"
 ---@field watched table<file*, true> the files during such calls; none is collected meanwhile
 ---@field failures integer
 ---@field last_failure? string
+---@field has_dropped_buffer? boolean outside `on_batch`, since the last flush
+---@field has_opened? boolean a file, since the last call of `on_batch` began
+---@field truncates? boolean it has opened a file in a mode that a new run would empty it with
 
 --- One job's view of them.
 ---@class sediment.job.files
 ---@field opened sediment.job.opened_files
 ---@field known_failures integer those that no longer concern the job
+---@field has_warned? boolean
 local Files = {}
 Files.__index = Files
 
@@ -56,6 +63,7 @@ end
 local function note_file(opened, mode, file, ...)
   if io_type(file) == "file" then
     opened.is_writable[file] = type(mode) == "string" and mode:find "[wa+]" ~= nil
+    opened.has_opened = true
     if next(opened.callers) then watch(opened, file) end
   end
   return file, ...
@@ -68,38 +76,70 @@ function Files.new(path)
   return setmetatable({ opened = opened, known_failures = opened.failures }, Files)
 end
 
---- Returns the script's `io`: a copy of the program's, whose functions note the files.
----@param original table
----@return table
-function Files:library(original)
-  local opened, library = self.opened, {}
-  for name, value in pairs(original) do library[name] = value end
-  for _, name in ipairs { "open", "popen" } do
-    local open = original[name]
-    library[name] = open and function(...) return note_file(opened, select(2, ...), open(...)) end
+-- By name: given a function of the program's `io`, each returns the script's.
+local WRAPPERS = {}
+
+function WRAPPERS.open(opened, open)
+  return function(...)
+    local mode = select(2, ...)
+    if type(mode) == "string" and mode:find "^w" then opened.truncates = true end
+    return note_file(opened, mode, open(...))
   end
-  local output, close = original.output, original.close
-  library.output = output and function(...)
+end
+
+function WRAPPERS.popen(opened, popen)
+  return function(...) return note_file(opened, select(2, ...), popen(...)) end
+end
+
+function WRAPPERS.output(opened, output)
+  return function(...)
     if type((...)) ~= "string" then return output(...) end
+    opened.truncates = true
     return note_file(opened, "w", output(...))
   end
-  library.close = close and function(...)
-    local file = select("#", ...) == 0 and output() or ...
+end
+
+function WRAPPERS.close(opened, close)
+  return function(...)
+    local file = select("#", ...) == 0 and default_output() or ...
     if opened.watched[file] then return file:close() end
     return close(...)
   end
-  return setmetatable(library, { __index = original, __newindex = original })
 end
 
--- A failed write drops the buffer, so a later flush succeeds. Without a buffer, and outside
--- `on_batch`, it concerns only its own record, and the script may have handled it.
-local function flush_file(opened, file)
-  local has_failed_write, has_buffer = core.take_stream_error(file)
-  local is_writable = opened.is_writable[file]
-  if has_failed_write and (opened.watched[file] or is_writable and has_buffer) then
-    note_failure(opened, EARLIER_WRITE)
+--- Returns the script's `io`, which forwards to the program's. Its metatable has `__pairs`.
+---@param original table
+---@return table
+function Files:library(original)
+  local wrapped, wrappers = {}, {}
+  local function index(_, name)
+    local value = original[name]
+    if not (WRAPPERS[name] and value) then return value end
+    if wrapped[name] ~= value then
+      wrapped[name], wrappers[name] = value, WRAPPERS[name](self.opened, value)
+    end
+    return wrappers[name]
   end
-  if not is_writable then return end
+  local function next_field(library, previous)
+    local name = next(original, previous)
+    if name ~= nil then return name, library[name] end
+  end
+  local function all_fields(library) return next_field, library, nil end
+  return setmetatable({}, { __index = index, __newindex = original, __pairs = all_fields })
+end
+
+-- Outside `on_batch`, a failed write is for the script to check, and it may have handled it.
+local function take_earlier_failure(opened, file)
+  local has_failed, has_buffer = core.take_stream_error(file)
+  if not has_failed then return end
+  if opened.watched[file] then return note_failure(opened, EARLIER_WRITE) end
+  if opened.is_writable[file] and has_buffer then opened.has_dropped_buffer = true end
+end
+
+-- Compiled code repeats a flush that has failed, so its result does not show that.
+local function flush_file(opened, file)
+  take_earlier_failure(opened, file)
+  if not opened.is_writable[file] then return end
   local _, reason = file:flush()
   if core.take_stream_error(file) then note_failure(opened, file_failure.of_write(reason)) end
 end
@@ -114,12 +154,28 @@ end
 ---@return boolean
 function Files:has_failed() return self.opened.failures > self.known_failures end
 
---- Once it has failed, it does so until `forget_failures`.
----@return true?, string?, string?
-function Files:flush()
+--- Whether a write of the script has failed since the last flush, and has dropped a buffer.
+---@return boolean
+function Files:has_failed_write()
   flush_all(self.opened)
-  if self:has_failed() then return transient.fail(assert(self.opened.last_failure), "io") end
-  return true
+  return self.opened.has_dropped_buffer == true
+end
+
+--- Once it has failed, it does so until `forget_failures`. That failure is transient, unless a new
+--- run would empty a file that has committed output.
+---@param notify? sediment.notify
+---@return true?, string?, string?
+function Files:flush(notify)
+  local opened = self.opened
+  flush_all(opened)
+  if opened.has_dropped_buffer and notify and not self.has_warned then
+    self.has_warned = true
+    notify(BUFFER_DROPPED, "warning")
+  end
+  opened.has_dropped_buffer = false
+  if not self:has_failed() then return true end
+  if opened.truncates then return nil, opened.last_failure .. NO_RETRY, "io" end
+  return transient.fail(assert(opened.last_failure), "io")
 end
 
 --- Flushes the files, and returns their last failure. Call it if the job is about to repeat all
@@ -135,20 +191,33 @@ end
 --- Call it before `on_batch`.
 function Files:begin_call()
   local opened = self.opened
-  opened.callers[self] = true
+  opened.callers[self], opened.has_opened = true, false
   for file in pairs(opened.is_writable) do
     if io_type(file) == "file" then watch(opened, file) end
   end
 end
 
+-- Returns whether one of them is still open.
+local function stop_watching(opened)
+  local has_open_file = false
+  for file in pairs(opened.watched) do
+    close_watch.stop(file)
+    if io_type(file) == "file" then has_open_file = true end
+  end
+  opened.watched = {}
+  return has_open_file
+end
+
 --- Call it after `on_batch`. Returns the last failure of a write, flush or close in that call.
+---@param has_failed boolean the call itself
 ---@return string?
-function Files:end_call()
+function Files:end_call(has_failed)
   local opened, failure = self.opened, self:forget_failures()
   opened.callers[self] = nil
   if next(opened.callers) then return failure end
-  for file in pairs(opened.watched) do close_watch.stop(file) end
-  opened.watched = {}
+  local may_have_leaked = stop_watching(opened) and opened.has_opened
+  -- Retries allocate too little to start a collection, so each would keep a file or a process.
+  if may_have_leaked and (has_failed or failure) then collectgarbage() end
   return failure
 end
 

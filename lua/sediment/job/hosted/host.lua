@@ -28,10 +28,11 @@ local function new_pace(engine)
 end
 
 local function watch_files(host, files)
-  function host.flush_output() return files:flush() end
+  function host.flush_output() return files:flush(host.notify) end
+  function host.has_failed_write() return files:has_failed_write() end
   function host.has_lost_output() return files:has_failed() end
   function host.begin_call() files:begin_call() end
-  function host.end_call() return files:end_call() end
+  function host.end_call(has_failed) return files:end_call(has_failed) end
 end
 
 ---@param engine sediment.job.engine

@@ -6,6 +6,7 @@ local ScriptFile = require "sediment.job.script_file"
 local check = require "sediment.base.check"
 local cluster_configs = require "sediment.topic.cluster_configs"
 local core = require "sediment.core"
+local declared = require "sediment.job.declared"
 local job_script = require "sediment.job.script"
 local usage = require "sediment.base.usage"
 
@@ -96,6 +97,17 @@ function script_argument.why_unsupported(script, scheduler)
   return script.checkpoint and scheduler ~= Scheduler.blocking and NO_CHECKPOINTS or nil
 end
 
+-- A job without a check finds these only when it opens its topics.
+local function late_problem(script)
+  for _, names in ipairs { script.reads, { script.dead_letter } } do
+    for _, name in ipairs(names) do
+      local is_legal, why = core.check_topic_name(name)
+      if not is_legal then return why end
+    end
+  end
+  return declared.options_problem(script)
+end
+
 --- sediment.job_script
 ---@param path any
 ---@param scheduler? sediment.scheduler the one that its jobs will have, if that is known
@@ -111,7 +123,8 @@ function script_argument.check(path, scheduler)
   Files.new(compiled.path):flush() -- Each forked worker would write its copy of a buffer.
   if not given then return nil, why, "script" end
   local script, problem = new_script(given, file.chunk, cluster_configs.read_locally, file.version)
-  if not script then return nil, file.chunk .. ": " .. problem, "script" end
+  if script then problem = late_problem(script) end
+  if not script or problem then return nil, file.chunk .. ": " .. problem, "script" end
   problem = scheduler and script_argument.why_unsupported(script, scheduler)
   if problem then return nil, problem, "unsupported" end
   return compiled

@@ -76,6 +76,13 @@ function SkippedRecords:check_read(spans)
   end
 end
 
+--- Call it when a partition is read again from its commit.
+---@param topic string
+---@param p integer
+function SkippedRecords:forget(topic, p)
+  if self.expected[topic] then self.expected[topic][p] = nil end
+end
+
 --- A position also moves when no record is left after the removed ones. A failure must end the
 --- commit, because a consumer reports a recreated topic only once.
 function SkippedRecords:check_positions()

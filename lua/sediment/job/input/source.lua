@@ -148,10 +148,10 @@ end
 function Stored:committed(name, p) return (self.consumer:committed(name, p)) end
 
 --- Unlike `committed`, it raises a failure.
-function Stored:has_commit(name, p)
+function Stored:require_committed(name, p)
   local offset, message, code = self.consumer:committed(name, p)
   if not offset and code then errors.fail(code, message) end
-  return offset ~= nil
+  return offset
 end
 
 function Stored:limit_bytes(bytes) self.consumer.backend.max_bytes = bytes end

@@ -21,7 +21,8 @@ local UNCLEAR = "on_batch has returned %s; return nothing or true if the batch w
 ---@field spans { topic: string, partition: integer, last: integer }[] of that buffer
 ---@field bytes integer of those records
 ---@field records? table[] what the next call gets; nil once a call has had them
----@field has_start sediment.job.offsets its keys are the partitions that have a commit
+---@field assigned? table the source's partitions when the batch began
+---@field is_rewound? boolean records were discarded since the last read, and will be read again
 ---@field is_behind? boolean the last read has returned as much as it could
 ---@field has_failed? boolean the last call
 local Shipment = {}
@@ -43,7 +44,7 @@ end
 ---@return sediment.job.shipment
 function Shipment.new(run)
   local limits, call = run.script.batch, run.call
-  local self = { run = run, limits = limits, originals = core.buffer(), has_start = {} }
+  local self = { run = run, limits = limits, originals = core.buffer() }
   clear(self)
   function run.call(buffer, first, last, handler, on_record, _, topic, p)
     local at, failure = call(buffer, first, last, handler, on_record, self.records, topic, p)
@@ -61,6 +62,7 @@ end
 function Shipment:note_read(max)
   local buffer = self.run.source.buffer
   local count = #buffer
+  self.is_rewound = false
   self.is_behind = count >= max or count > 0 and buffer:size(1, count) >= self.limits.max_bytes
 end
 
@@ -75,25 +77,52 @@ function Shipment:can_take(index)
   return self.bytes == 0 or self.run.source.buffer:size(index, index) <= self:room()
 end
 
--- ---- starting positions ----
+-- ---- partitions ----
 
---- Commits the log start of each partition that has no commit. Otherwise a later run could not
---- know that retention has deleted records during an outage.
-function Shipment:commit_starts()
-  local source, starts = self.run.source, {}
-  if not source.group then return end
-  local positions = source:positions()
-  for topic, partitions in pairs(positions) do
-    local has_start = self.has_start[topic] or {}
-    for p, position in pairs(partitions) do
-      if not (has_start[p] or source:has_commit(topic, p)) then
+-- Returns the commit of each assigned partition. One without any gets its log start, or a later run
+-- could not know that retention has deleted records during an outage.
+local function commit_starts(run)
+  local source, commits, starts = run.source, {}, {}
+  for topic, positions in pairs(source:positions()) do
+    commits[topic] = {}
+    for p, position in pairs(positions) do
+      local offset = source:require_committed(topic, p)
+      if not offset then
+        offset = math.min(position, must(source:log(topic, p):earliest(p)))
         starts[topic] = starts[topic] or {}
-        starts[topic][p] = math.min(position, must(source:log(topic, p):earliest(p)))
+        starts[topic][p] = offset
       end
+      commits[topic][p] = offset
     end
   end
-  if next(starts) then self.run.positions:commit(starts) end
-  self.has_start = positions
+  if next(starts) then run.positions:commit(starts) end
+  return commits
+end
+
+-- Discards all that was read since the last commit.
+local function rewind(self, commits)
+  local run = self.run
+  for _, spans in ipairs { self.spans, run.in_hand or {} } do
+    for _, span in ipairs(spans) do
+      local offset = (commits[span.topic] or {})[span.partition]
+      if offset then run.source:seek_partition(span.topic, span.partition, offset) end
+      run.skipped:forget(span.topic, span.partition)
+    end
+  end
+  run.counts.records = run.counts.records - #self.originals
+  run.handled, run.in_hand, self.is_rewound = {}, run.in_hand and {}, true
+  clear(self)
+end
+
+--- Call it at the start, and before each call. After a rebalance, another member may have sent
+--- newer records of a partition, which this batch must not follow.
+function Shipment:follow_assignment()
+  local source = self.run.source
+  local assigned = source.group and source:assigned()
+  if assigned == self.assigned then return end
+  local commits = commit_starts(self.run)
+  if self.spans[1] then rewind(self, commits) end
+  self.assigned = assigned
 end
 
 -- ---- sending ----
@@ -132,7 +161,7 @@ local function call_script(self)
   run.host.begin_call()
   local failure, is_unclear =
     failure_of(script, xpcall(script.on_batch, script.handler, records, run.state))
-  local file_failure = run.host.end_call()
+  local file_failure = run.host.end_call(failure ~= nil)
   if not file_failure then return failure, is_unclear end
   if failure then return ("%s (%s)"):format(failure, file_failure), is_unclear end
   return script.chunk .. ": " .. file_failure, false
@@ -153,7 +182,8 @@ function Shipment:send()
   self.has_failed = false
   if count == 0 then return true end
   if run.host.should_stop() then return false end
-  self:commit_starts()
+  self:follow_assignment()
+  if not self.spans[1] then return true end
   local failure, is_unclear = call_script(self)
   if not failure then
     run.progress:add_many(count, (self.originals:measure(1, count)))
