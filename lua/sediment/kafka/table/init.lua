@@ -9,6 +9,7 @@ local core = require "sediment.kafka.core"
 local deadline_in = require("sediment.core").deadline
 local errors = require "sediment.base.errors"
 local header = require "sediment.kafka.table.snapshot_header"
+local latest_reader = require "sediment.kafka.table.latest_reader"
 local new_log = require "sediment.kafka.table.log"
 local objects = require "sediment.kafka.objects"
 local offline = require "sediment.kafka.table.offline"
@@ -74,50 +75,12 @@ end
 
 -- -------------------------------------------------------------------------------------------------------- the last record of each key
 
-local Latest = {}
-Latest.__index = Latest
-
--- All is read before anything is given: each key comes once, with its last record, in the order of offsets.
--- Returns false at `until_ms`, and continues at the next call.
-local function gather(self, until_ms)
-  local offsets, values, timestamps, keys, inner = self.offsets, self.values, self.timestamps, self.found, self.inner
-  while true do
-    if until_ms and core.monotonic_ms() >= until_ms then return false end
-    local offset, key, value, timestamp, headers = inner:next()
-    if offset == nil then
-      if key ~= nil then return nil, key, value end
-      break
-    end
-    if key ~= nil then
-      if offsets[key] == nil then keys[#keys + 1] = key end
-      offsets[key], values[key], timestamps[key], self.headers[key] = offset, value, timestamp, headers
-    end
-  end
-  table.sort(keys, function(a, b) return offsets[a] < offsets[b] end)
-  self.keys = keys
-  return true
-end
-
---- Returns false if it has no record yet at `until_ms`.
-function Latest:next(until_ms)
-  if not self.keys then
-    local done, message, code = gather(self, until_ms)
-    if not done then return done, message, code end
-  end
-  self.i = self.i + 1
-  local key = self.keys[self.i]
-  if key ~= nil then return self.offsets[key], key, self.values[key], self.timestamps[key], self.headers[key] end
-end
-
-function Latest:position() return self.inner:position() end
-function Latest:close() return self.inner:close() end
-
 --- With `latest`, of each key only the last record comes.
 function client.reader(topic, p, from, latest, to)
   local inner, message, code = core.reader(topic, p, from, to)
   if not inner then return nil, message, code end
   if not latest then return inner end
-  return setmetatable({ inner = inner, i = 0, headers = {}, offsets = {}, values = {}, timestamps = {}, found = {} }, Latest)
+  return latest_reader(inner)
 end
 
 --- Puts the last value of each key into an empty table: how many have one, and the last record.
