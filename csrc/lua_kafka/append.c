@@ -94,8 +94,9 @@ static int end(lua_State *L, sdkl_append *a, int rc) {
 }
 
 sdkl_topic *sdkl_timed_topic(lua_State *L, int64_t *now) {
-  *now = sdml_now(L, 1, &sdkl_topic_self(L)->store->plain);
-  return sdkl_topic_self(L);
+  sdkl_topic *t = sdkl_topic_self(L);
+  *now = sdml_now(L, 1, &t->store->plain);
+  return t->store->plain.has_clock ? sdkl_topic_self(L) : t;
 }
 
 int sdkl_topic_append(lua_State *L) {

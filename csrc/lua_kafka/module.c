@@ -75,7 +75,7 @@ static void add_functions(lua_State *L) {
     { "describe", sdkl_describe }, { "groups", sdkl_groups }, { "group", sdkl_group }, { "delete_group", sdkl_delete_group },
     { "check_settings", core_check_settings }, { "group_is_active", sdkl_group_is_active }, { "size_limit", core_size_limit },
     { "begin", sdkl_begin }, { "reports", sdkl_reports }, { "give_up", sdkl_give_up }, { "pack_record", sdkl_pack_record }, { "transact", sdkl_transact },
-    { "transact_spans", sdkl_transact_spans }, { "begin_in_sheet", sdkl_begin_in_sheet },
+    { "transact_spans", sdkl_transact_spans },
     { "agent", sdkl_agent_start }, { "ask", sdkl_ask }, { "answered", sdkl_answered }, { "answer", sdkl_answer }, { "load", sdkl_agent_load }, { "stop", sdkl_agent_stop },
     { "source", sdkl_source_open }, { "reader", sdkl_reader_open }, { "idle", core_idle }, { "limit", sdkl_limit }, { "patience", sdkl_store_patience }, { "timeout_ms", core_timeout_ms }, { "monotonic_ms", sdml_monotonic_ms }, { NULL, NULL },
   };
@@ -103,6 +103,7 @@ int luaopen_sediment_kafka_core(lua_State *L) {
   lua_pop(L, 6);
   add_functions(L);
   sdkl_open_sheet(L);
+  sdkl_open_pipeline(L);
   sdml_set_text(L, "_VERSION", SDM_VERSION);
   return 1;
 }

@@ -28,10 +28,29 @@ int sdkl_begin(lua_State *L) {
 
 static bool has_room(const sdkl_sheet *s) { return s && s->used < SDKL_SHEET_SLOTS; }
 
-/* core.begin_in_sheet(topic, key, value, options, sheet or false) -> slot | nil, message, code; or, if the sheet has no room, false and as core.begin */
-int sdkl_begin_in_sheet(lua_State *L) {
+enum { ARG_SLOTS = 5, ARG_SHEET, ARG_ON_DONE, ARG_REPORTS };
+enum { OPEN_FIELD = lua_upvalueindex(1) }; /* "open", which LuaJIT would hash for each use */
+
+/* The caller may be compiled code, in which a finalizer can run between any two assignments and
+** take the record's report. No finalizer runs between handing the record over and this. */
+static void note_in_flight(lua_State *L, int slot) {
+  lua_pushvalue(L, OPEN_FIELD);
+  lua_gettable(L, ARG_REPORTS);
+  lua_Integer open = lua_tointeger(L, -1);
+  lua_pushvalue(L, OPEN_FIELD);
+  lua_pushinteger(L, open + 1);
+  lua_settable(L, ARG_REPORTS);
+  if (!lua_toboolean(L, ARG_ON_DONE)) return;
+  luaL_checktype(L, ARG_SHEET, LUA_TTABLE);
+  lua_pushvalue(L, ARG_ON_DONE);
+  lua_rawseti(L, ARG_SHEET, slot + 2);
+}
+
+/* core.begin_in_sheet(topic, key, value, options, slots or false, sheet, on_done, reports)
+**   -> slot | nil, message, code | false and the number of reports, if the sheet has no room */
+static int begin_in_sheet(lua_State *L) {
   int64_t now = 0, oldest = 0;
-  sdkl_sheet *s = lua_toboolean(L, 5) ? sdkl_sheet_check(L, 5) : NULL;
+  sdkl_sheet *s = lua_toboolean(L, ARG_SLOTS) ? sdkl_sheet_check(L, ARG_SLOTS) : NULL;
   sdkl_topic *t = has_room(s) ? sdkl_timed_topic(L, &now) : sdkl_topic_self(L);
   if (!has_room(s)) {                     /* The clock may have filled it. */
     lua_pushboolean(L, 0);
@@ -41,9 +60,28 @@ int sdkl_begin_in_sheet(lua_State *L) {
   int slot = s->used, rc = hand_over(L, t, now, (uint32_t)(SDKL_SHEET_BASE + s->id * SDKL_SHEET_SLOTS + slot), &oldest);
   if (rc < 0) return sdml_fail(L, rc);
   s->partitions[s->used++] = SDKL_IN_FLIGHT;
+  note_in_flight(L, slot);
   lua_pushinteger(L, slot);
   sdkl_check_age(L, t, oldest, now, false);
   return 1;
+}
+
+/* core.pcall(f, ...) is pcall for a C function, with its first three results. LuaJIT continues a
+** trace after a call of this, but not after a C function that its own pcall has called. */
+static int protected_call(lua_State *L) {
+  luaL_checkany(L, 1);
+  int status = lua_pcall(L, lua_gettop(L) - 1, 3, 0);
+  lua_pushboolean(L, status == 0);
+  lua_insert(L, 1);
+  return lua_gettop(L);
+}
+
+void sdkl_open_pipeline(lua_State *L) {
+  lua_pushliteral(L, "open");
+  lua_pushcclosure(L, begin_in_sheet, 1);
+  lua_setfield(L, -2, "begin_in_sheet");
+  lua_pushcfunction(L, protected_call);
+  lua_setfield(L, -2, "pcall");
 }
 
 /* ---- reports ---- */

@@ -116,7 +116,7 @@ void sdkl_push_append_batch(lua_State *L);
 sdkl_topic *sdkl_timed_topic(lua_State *L, int64_t *now);      /* argument 1 as it is once the clock, which is the caller's function, was asked */
 size_t sdkl_size_limit(void *topic, sdm_codec codec);        /* sdk_record_size_limit of an sdkl_topic */
 int sdkl_record_of(const sdkl_topic *t, const sdm_record *r, int32_t partition, sdk_record *out);   /* its headers are the caller's to hand over */
-int sdkl_begin_in_sheet(lua_State *L);
+void sdkl_open_pipeline(lua_State *L);                         /* adds to the module's table */
 int sdkl_begin(lua_State *L);                                  /* pipeline.c: core.begin, core.reports, core.give_up */
 int sdkl_reports(lua_State *L);
 int sdkl_give_up(lua_State *L);

@@ -1,5 +1,6 @@
 -- The results of many asynchronous appends, which are kept in sheets of 256.
 local real = require "kafka.real"
+local support = require "support"
 
 describe("the results of append_async", function()
   local COUNT = 3000
@@ -47,6 +48,37 @@ describe("the results of append_async", function()
     assert.same({ 100, 0 }, { #codes, store:pending() })
     assert.matches("^490 appends failed", (select(2, store:close())))
     assert.is_string(select(3, results[1]:wait(0)))
+  end)
+
+  -- LuaJIT compiles this loop, and runs finalizers wherever it leaves a trace.
+  it("are each reported once if finalizers append and deliver during a hot loop", function()
+    local topic, store = real.topic_of({}, PATIENT)
+    local begun, finalized, reported, is_running = 10 * COUNT, 0, {}, true
+    local options = {}
+    function options.on_done(offset) reported[offset] = (reported[offset] or 0) + 1 end
+    local function finalizer()
+      if not is_running then return end
+      finalized = finalized + 1
+      assert(topic:append_async("k", "finalizer", options))
+      store:deliver(0)
+      support.finalized(finalizer)
+    end
+    for _ = 1, 20 do support.finalized(finalizer) end
+    for i = 1, begun do assert(topic:append_async("k" .. i, ("v"):rep(200) .. i, options)) end
+    is_running = false
+    assert(topic:flush())
+    assert.is_true(finalized > 0)
+    assert.same({ begun + finalized, 0 }, { topic:latest(), store:pending() })
+    for offset = 0, begun + finalized - 1 do assert.equal(1, reported[offset]) end
+  end)
+
+  it("blame the caller for a usage error in a hot loop", function()
+    local topic = real.topic_of({}, PATIENT)
+    local is_ok, message = pcall(function()
+      for i = 1, COUNT do topic:append_async("k", i < COUNT and "v" or print) end
+    end)
+    assert.is_false(is_ok)
+    assert.matches("async_results_spec.lua:%d+: bad argument #2 to 'append_async'", message)
   end)
 
   it("are reported in order, also if callbacks keep appending", function()
