@@ -23,6 +23,10 @@ build/bench/$(1)/floor.so: bench/lua_floor.c bench/workload.c bench/floors.c $$(
 build/bench/$(1)/sqlite_module.so: bench/applications/sqlite_module.c Makefile bench/bench.mk
 	@mkdir -p $$(@D)
 	$$(COMPILE) $$(CFLAGS_$(1)) -shared -o $$@ $$< -lsqlite3
+
+build/bench/$(1)/probe.so: bench/instructions/probe.c csrc/base/crc32c.c Makefile bench/bench.mk
+	@mkdir -p $$(@D)
+	$$(COMPILE) $$(CFLAGS_$(1)) -shared -o $$@ $$(filter %.c,$$^)
 endef
 $(eval $(call bench_module,5.4))
 $(eval $(call bench_module,luajit))
@@ -30,6 +34,10 @@ $(eval $(call bench_module,luajit))
 build/bench/5.4/lmdb_module.so: bench/tables/lmdb_module.c Makefile bench/bench.mk
 	@mkdir -p $(@D)
 	$(COMPILE) $(CFLAGS_5.4) -shared -o $@ $< -llmdb
+
+build/bench/repeatable.so: bench/instructions/repeatable.c Makefile bench/bench.mk
+	@mkdir -p $(@D)
+	$(COMPILE) -shared -o $@ $<
 
 BENCHES := build/bench/figures build/bench/processes build/bench/5.4/floor.so build/bench/luajit/floor.so
 
@@ -104,15 +112,27 @@ bench-compare:  ## compare append times with release 0.1.0 or a commit (BASE= RO
 	@CC='$(CC)' CFLAGS='$(CFLAGS)' LIBS='$(LDFLAGS) $(LDLIBS)' LUA54='$(LUA54)' LUAJIT='$(LUAJIT)' \
 	  sh bench/compare.sh '$(or $(BASE),$(call commit_of,0.1.0))' $(or $(ROUNDS),15)
 
+.PHONY: bench-instructions instruction-probes
+LAST_RELEASE = $(shell tail -n 1 tools/releases.txt | cut -d ' ' -f 1)
+PROBES := build/bench/repeatable.so build/bench/5.4/probe.so build/bench/luajit/probe.so
+
+instruction-probes: $(PROBES)
+	@:
+
+bench-instructions:  ## count instructions, and fail at 5% above the last release (ONLY= BASE=)
+	@sh tools/install-deps.sh instructions
+	@$(MAKE) $(PARALLEL) built instruction-probes
+	@old=$$(sh tools/build-commit.sh '$(or $(BASE),$(call commit_of,$(LAST_RELEASE)))' '$(CFLAGS)') && \
+	  '$(LUA54)' bench/instructions/init.lua '$(LUA54)' '$(LUAJIT)' \
+	    "$$old" '$(or $(BASE),$(LAST_RELEASE))' '$(ONLY)'
+
 .PHONY: bench-ratios
-bench-ratios:  ## check the cost of features and sizes, and compare with earlier releases (ONLY=)
+bench-ratios:  ## check the cost of features and sizes (ONLY=)
 	@sh tools/install-deps.sh build
 	@$(MAKE) $(PARALLEL) built
 	@mkdir -p build/bench/data
-	@for commit in $(call commit_of,0.2.0 0.3.0 0.4.0); do \
-	  tree=$$(sh tools/build-commit.sh $$commit '$(CFLAGS)') || exit 1; set -- "$$@" "$$tree"; done; \
-	for lua in '$(LUAJIT)' '$(LUA54)'; do \
-	  "$$lua" bench/ratios/init.lua "$$@" '$(ONLY)' $(ROUNDS) || exit 1; done
+	@for lua in '$(LUAJIT)' '$(LUA54)'; do \
+	  "$$lua" bench/ratios/init.lua '$(ONLY)' $(ROUNDS) || exit 1; done
 
 .PHONY: bench-tables
 bench-tables:  ## compare state tables with LMDB and ngx.shared.DICT (KEYS=1000000)

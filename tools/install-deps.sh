@@ -1,5 +1,5 @@
 #!/bin/sh
-# Sees to what building (`install-deps.sh build`), building and testing (no argument), or make sabotage, kills, bench, fuzz, deb, site, aarch64 or kafka (its name as
+# Sees to what building (`install-deps.sh build`), building and testing (no argument), or make sabotage, kills, bench, bench-instructions (instructions), fuzz, deb, site, aarch64 or kafka (its name as
 # argument) needs. On a Debian system, as root, it installs what is missing; elsewhere it lists that. Silent when nothing is missing.
 # Needs a shell only.
 #
@@ -65,6 +65,7 @@ look() {
     if [ "$scope" = aarch64 ]; then look_for_aarch64; fi
     if [ "$scope" = fuzz ]; then look_for_clang; fi
     if [ "$scope" = bench ]; then look_for_load; fi
+    if [ "$scope" = instructions ]; then look_for_callgrind; fi
     case $scope in test | test-full | sabotage | kills)
         have musl-gcc || missing wish musl-tools 'tests the core against a second C library' ;;
     esac
@@ -165,6 +166,12 @@ look_for_load() {
     has_module luv || missing wish lua-luv 'an event loop in make bench-wakeups'
     has_module cqueues || missing wish lua-cqueues 'an event loop in make bench-wakeups'
     have wrk || missing wish wrk 'generates nginx load in make bench'
+}
+
+look_for_callgrind() {
+    { have valgrind && header valgrind/callgrind.h; } || missing need valgrind 'counts instructions'
+    { has_argparse "${LUA54:-lua5.4}" && has_argparse "${LUAJIT:-luajit}"; } ||
+        missing need lua-argparse 'parses the arguments of the sediment command'
 }
 
 # Kafka's jars themselves come from Maven's repository (spec/kafka/referee).

@@ -38,6 +38,7 @@ clang_tidy() {
     pkg-config --exists 'libcurl >= 7.88' libcrypto expat || unbuilt="$unbuilt\|^csrc/s3/"
     pkg-config --exists 'libcurl >= 7.66' || unbuilt="$unbuilt\|^csrc/lua_registry/"
     unbuilt="$unbuilt\|^bench/peers/\|lmdb" # These need libraries that only make bench installs.
+    pkg-config --exists valgrind || unbuilt="$unbuilt\|^bench/instructions/probe"
     output=$(sources '*.[ch]' | grep -v "$unbuilt" | xargs -r -P "$(nproc)" -I {} \
         sh "$project/tools/clang-tidy.sh" "$project/.clang-tidy" {} $flags 2>&1) && return
     printf '%s\n' "$output" | grep -v ' generated\.$'

@@ -1,14 +1,12 @@
--- The ratios of CPU time that a release must keep: between features, between sizes, and against
--- earlier releases. Each figure is the median of five rounds, in which the two sides alternate.
---     lua bench/ratios/init.lua BUILT_0.2.0 BUILT_0.3.0 BUILT_0.4.0 [PATTERN [ROUNDS]]
-local lua, only, has_jit = arg[-1], arg[4] or "", rawget(_G, "jit") ~= nil
+-- The ratios of CPU time that a release must keep, between features and between sizes. Each figure
+-- is the median of five rounds, in which the two sides alternate.
+--     lua bench/ratios/init.lua [PATTERN [ROUNDS]]
+local lua, only, has_jit = arg[-1], arg[1] or "", rawget(_G, "jit") ~= nil
 
-local ROUNDS, DIRECTORY = tonumber(arg[5]) or 5, "build/bench/data/ratios"
-local TREES = { [""] = ".", ["0.2"] = arg[1], ["0.3"] = arg[2], ["0.4"] = arg[3] }
+local ROUNDS, DIRECTORY = tonumber(arg[2]) or 5, "build/bench/data/ratios"
 
 ---@type { [1]: string, [2]: string, [3]: string, [4]: number }[] label, workload, baseline, limit
 local ROWS = {
-  { "require, against 0.3.0", "require", "require@0.3", 0.3 },
   { "dict get with exptime, against a table's get", "dict_get", "get", 2 },
   { "dict set with exptime, against a table's put", "dict_set", "put", 2 },
   { "dict incr with exptime, against a table's incr", "dict_incr", "incr", 2 },
@@ -17,30 +15,17 @@ local ROWS = {
   { "incr, 100 partitions against 1", "incr 100", "incr 1", 3 },
   { "transaction, 100 partitions against 1", "transaction 100", "transaction 1", 3 },
   { "roll, 10,000 segments against 1,000", "roll 10000", "roll 1000", 2 },
-  { "append, against 0.2.0", "append", "append@0.2", 1.05 },
-  { "shared get, against 0.4.0", "get", "get@0.4", 1.1 },
-  { "shared put, against 0.4.0", "put", "put@0.4", 1.1 },
-  { "compaction, against 0.4.0", "compaction", "compaction@0.4", 1.1 },
-  { "transaction, against 0.4.0", "transaction", "transaction@0.4", has_jit and 1.1 or 0.6 },
-  { "queue task, against 0.4.0", "task", "task@0.4", has_jit and 0.75 or 0.6 },
-  { "process that gets one key, against 0.4.0", "process start", "process start@0.4", 0.55 },
-  { "sediment get, against 0.4.0", "process get", "process get@0.4", 0.55 },
-  { "open with 10,000 segments, against 0.4.0", "process open", "process open@0.4", 0.25 },
-  { "sediment topics with 2,000, against 0.4.0", "process topics", "process topics@0.4", 0.5 },
 }
 
 local function remove_stores() os.execute(("rm -rf %s*"):format(DIRECTORY)) end
 
----@param workload string with "@" and a release, to measure that
+---@param workload string
 ---@return number
 local function measure(workload)
-  local name, release = workload:match "^([^@]*)@?(.*)"
-  local process = name:match "^process (.*)"
-  if not (process or name:find "^roll") then remove_stores() end -- Those take long to create.
-  local command = "eval \"$(sh '%s/tools/env.sh' %s)\"; %s bench/ratios/%s.lua %s %s"
-  local pipe = assert(io.popen(command:format(TREES[release], lua, lua,
-    process and "processes" or "workloads", DIRECTORY .. workload:gsub("%W", ""),
-    process or name)))
+  if not workload:find "^roll" then remove_stores() end -- Those take long to create.
+  local command = "eval \"$(sh tools/env.sh %s)\"; %s bench/ratios/workloads.lua %s %s"
+  local directory = DIRECTORY .. workload:gsub("%W", "")
+  local pipe = assert(io.popen(command:format(lua, lua, directory, workload)))
   local figure = tonumber(pipe:read "*a")
   pipe:close()
   return assert(figure, workload .. " has failed")
@@ -70,7 +55,6 @@ for _, row in ipairs(ROWS) do
 end
 if ("require"):find(only) then
   local kb = measure "heap"
-  print(("%-48s%12.0f%12.0f%8s%9d%s"):format("kB of Lua heap after require, against 0.3.0", kb,
-    measure "heap@0.3", "", 500, verdict(kb, 500)))
+  print(("%-48s%12.0f%29d%s"):format("kB of Lua heap after require", kb, 500, verdict(kb, 500)))
 end
 remove_stores()

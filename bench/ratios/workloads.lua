@@ -1,15 +1,13 @@
 -- One measurement of bench/ratios/init.lua, in a process of its own, so that no two share LuaJIT's
--- traces. It prints the CPU time of one operation in microseconds. Earlier releases run it too.
+-- traces. It prints the CPU time of one operation in microseconds.
 --     lua bench/ratios/workloads.lua DIRECTORY NAME [NUMBER]
 local directory, name, number = arg[1], arg[2], tonumber(arg[3])
 
-if name == "require" or name == "heap" then
-  local began = os.clock()
+if name == "heap" then
   require "sediment"
-  local used = os.clock() - began
   collectgarbage()
   collectgarbage()
-  return print(name == "heap" and collectgarbage "count" or used * 1e6)
+  return print(collectgarbage "count")
 end
 
 local KEYS, VALUE, HOUR_MS = 10000, ("v"):rep(100), 3600000
@@ -41,11 +39,6 @@ end
 local function dict() return assert(require("resty.sediment.dict").new(store, "t")) end
 
 local workloads = {}
-
-function workloads.append()
-  local topic = assert(store:topic("t", {}))
-  return measure(function(key) assert(topic:append(key, VALUE)) end, 5 * CALLS)
-end
 
 function workloads.get()
   local state = shared_table(VALUE)
@@ -81,13 +74,6 @@ function workloads.transaction()
   end, CALLS / 3)
 end
 
-function workloads.task()
-  local topic = assert(store:topic("t", {}))
-  for _ = 1, 2 * KEYS + CALLS / 10 do assert(topic:append(nil, VALUE)) end
-  local queue = assert(store:queue("t", { group = "g" }))
-  return measure(function() assert(queue:ack(assert(queue:take()))) end, CALLS / 10)
-end
-
 function workloads.dict_get()
   local d = dict()
   for i = 1, KEYS do assert(d:set(keys[i], VALUE, 3600)) end
@@ -116,15 +102,6 @@ function workloads.rolls()
   local topic = assert(store:topic "t")
   return time(function(key) assert(topic:append(key, VALUE) and topic:roll() and topic:flush()) end,
     10)
-end
-
-function workloads.compaction()
-  assert(store:close())
-  store = assert(require("sediment").open(directory, { background = false }))
-  local topic = assert(store:topic("t", { cleanup_policy = "compact", segment_bytes = 2 ^ 24 }))
-  for i = 1, 1000000 do assert(topic:append(("%016d"):format(i * 7919 % 100000), VALUE)) end
-  assert(topic:roll() and topic:flush())
-  return time(function() assert(topic:compact()) end, 1)
 end
 
 print(workloads[name]())

@@ -1,0 +1,89 @@
+-- The rows that build an in-memory table, or use a kv.
+local inputs = require "instructions.inputs"
+
+local CALLS, TRANSACTIONS = 1000, 200
+
+local function builds(create_topic, options)
+  return function()
+    local store = inputs.open()
+    create_topic(store)
+    return function()
+      local state = assert(store:table("t", options))
+      assert(state:count() == inputs.KEYS and state:close())
+      return inputs.KEYS
+    end
+  end
+end
+
+local function twelve_partitions(store) inputs.changelog(store, { partitions = 12 }) end
+
+local function grown(store) inputs.changelog(store, { partitions = 12, grown_from = 6 }) end
+
+-- Each function takes a kv and its store, and returns the work to count.
+local function get(kv)
+  inputs.for_each_key(CALLS, function(key, value) return kv:put(key, value) end)()
+  return inputs.for_each_key(CALLS, function(key) return kv:get(key) end)
+end
+
+local function put(kv)
+  return inputs.for_each_key(CALLS, function(key, value) return kv:put(key, value) end)
+end
+
+local function put_with_ttl(kv)
+  return inputs.for_each_key(CALLS, function(key, value)
+    return kv:put(key, value, { ttl = "30m" })
+  end)
+end
+
+local function put_object(kv)
+  return inputs.for_each_key(CALLS, function(key, _, i)
+    return kv:put(key, { id = i, name = "Ana Lima", country = "PT", active = true, note = key })
+  end)
+end
+
+local function incr(kv)
+  return inputs.for_each_key(CALLS, function(key) return kv:incr(key, 1, { init = 0 }) end)
+end
+
+local function transfer(kv, store)
+  local payees = {}
+  for i = 1, TRANSACTIONS do payees[i] = inputs.key(TRANSACTIONS + i) end
+  return inputs.for_each_key(TRANSACTIONS, function(payer, _, i)
+    return store:transaction(function(tx)
+      tx:incr(kv, payer, -1, { init = 0 })
+      tx:incr(kv, payees[i], 1, { init = 0 })
+    end)
+  end)
+end
+
+local function kv_row(name, beside, work_of, options)
+  options = options or {}
+  local function prepare()
+    local store = inputs.open()
+    inputs.compacted_topic(store, "t", options.partitions)
+    return work_of(assert(store:kv("t", { format = options.format })), store)
+  end
+  return { name = name, per = "call", beside = beside, prepare = prepare }
+end
+
+local function table_row(name, beside, create_topic, options)
+  return { name = name, per = "key", beside = beside, prepare = builds(create_topic, options) }
+end
+
+local JSON = { format = "json" }
+
+return {
+  table_row("table", "read floor", inputs.clean_topic),
+  table_row("table, 12 partitions", "table", twelve_partitions),
+  table_row("table, 6 then 12 partitions", "table", grown),
+  table_row("JSON table", "table", inputs.clean_topic, JSON),
+  table_row("JSON table, 12 partitions", "JSON table", twelve_partitions, JSON),
+  kv_row("kv:get", "read floor", get),
+  kv_row("kv:put", "append", put),
+  kv_row("kv:put, 8 partitions", "kv:put", put, { partitions = 8 }),
+  kv_row("kv:put, ttl", "kv:put", put_with_ttl),
+  kv_row("kv:put, JSON", "kv:put", put_object, JSON),
+  kv_row("kv:incr", "kv:put", incr),
+  kv_row("transaction", "kv:incr", transfer),
+  kv_row("transaction, 8 partitions", "transaction", transfer, { partitions = 8 }),
+}
