@@ -79,8 +79,10 @@ describe("sediment produce", function()
   it("treats lines alike with and without a header", function()
     local input = "a::1::2\r\n::\n \n\r\nb::\r\nc:: \n"
     for _, words in ipairs { { "-K::" }, { "-K::", "-Z" }, { "-kk" }, { "-kk", "-Z" }, { "-Z" } } do
-      local with_header = produce(input, "-Ha=b", words[1], words[2])
-      assert.equal(with_header, (produce(input, words[1], words[2])))
+      -- A deadline takes the general path.
+      local expected = produce(input, "-Hsediment.expires=9000000000000", words[1], words[2])
+      assert.equal(expected, (produce(input, words[1], words[2])))
+      assert.equal(expected, (produce(input, "-Ha=b", words[1], words[2])))
     end
     fails("line 3: the key delimiter '::' is missing (1 record", "a::1\n\nb:2\nc::3\n", "-K::")
   end)

@@ -43,7 +43,7 @@ static int split_key(sdm_record *r, const char *delimiter, size_t size) {
   return sdm_fail(SDM_INVALID_RECORD, "the key delimiter '%s' is missing", delimiter);
 }
 
-/* core.append_lines(topic, text, partition, from, key, delimiter, tombstones)
+/* core.append_lines(topic, text, partition, from, key, delimiter, tombstones, headers)
 **   -> lines, records, (rest | failure)
 ** Appends each terminated line that is not blank, without creating a Lua string for it. A line
 ** that fails is the last one counted. */
@@ -59,17 +59,19 @@ static int append_lines(lua_State *L) {
   luaL_argcheck(L, size <= INT32_MAX && skipped <= size, 2, "out of range");
   luaL_argcheck(L, key_size <= INT32_MAX, 5, "out of range");
   at += skipped;
-  sdm_topic *topic = sdml_topic_self(L, &now)->topic;
-  int rc = 0;
+  lua_settop(L, 8);
+  sdml_topic *t = sdml_topic_self(L, &now);
+  sdm_record common = {.key = key, .key_size = key ? (int32_t)key_size : -1, .timestamp = now};
+  int rc = sdml_gather_headers(L, &t->gathered, 8, &common);
   for (; rc == 0 && (stop = memchr(at, '\n', (size_t)(end - at))); at = stop + 1) {
     lines++;
     if (at + strspn(at, " \t\r") == stop && !(key && tombstones)) continue;
-    sdm_record r = {.key = key, .value = at, .timestamp = now};
-    r.key_size = key ? (int32_t)key_size : -1;
+    sdm_record r = common;
+    r.value = at;
     r.value_size = (int32_t)(stop - at) - (stop > at && stop[-1] == '\r');
     if (delimiter) rc = split_key(&r, delimiter, delimiter_size);
     if (tombstones && r.value_size == 0) r.value_size = -1;
-    if (rc == 0) rc = sdm_topic_append(topic, &r, partition, 0, now, &offset, &where);
+    if (rc == 0) rc = sdm_topic_append(t->topic, &r, partition, 0, now, &offset, &where);
     records += rc == 0;
   }
   sdml_pushint(L, lines);
