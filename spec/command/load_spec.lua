@@ -44,6 +44,32 @@ describe("sediment load", function()
     end
   end
 
+  it("warns only of real blank lines in a single column without a header", function()
+    assert.not_matches("warning", (select(2, load("1\n2\n", "--columns=id"))))
+    assert.matches("line 2: skipped 1 row ", (select(2, load("1\n\n2\n", "--columns=id"))))
+  end)
+
+  it("creates a store whose first creator was killed", function()
+    of.write(csv(1, 2), "f.csv")
+    disk.run(("mkdir -p '%s/new/sediment.new-0123456789abcdef'"):format(directory))
+    local output = support.succeeded(
+      scripts.sediment(directory, "load", "t", "f.csv", "--store=new", "--key=id"))
+    assert.matches("2 added", output)
+  end)
+
+  it("leaves no copy of a table when a dry run is killed", function()
+    local topic = assert(store:topic("t", { cleanup_policy = "compact" }))
+    for n = 1, 20000 do assert(topic:append("k" .. n, "{}")) end
+    of.write(csv(1, 20000), "f.csv")
+    local command = scripts.sediment_command(directory, "load", "t", "f.csv", "--store=store",
+      "--key=id", "--dry-run")
+    local script = [[exec 2>&1; cd '%s'; export TMPDIR="$PWD/it's"; mkdir "$TMPDIR"; (%s) &
+      until [ -e "$TMPDIR"/*/disposable-store ] || ! kill -0 $!; do :; done
+      kill -KILL $!]]
+    scripts.shell(script:format(directory, command)) -- The remover holds its output open.
+    assert.equal("", scripts.shell(('ls -A "%s/it\'s" 2>&1'):format(directory)))
+  end)
+
   it("writes only the differences, in the file's order, and the deletions last", function()
     assert.equal("t: 20 added, 0 changed, 0 unchanged, 0 deleted\n", loads(csv(1, 20)))
     local next_file = csv(2, 20):gsub("k9,9", "k9,x"):gsub("k3,", "new,1\n%0")

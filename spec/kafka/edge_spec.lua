@@ -173,7 +173,7 @@ local function check_server(edge, expected, found)
     end
   end
   for _, topic in ipairs { "requests", "config" } do
-    assert.equal(0, edge:metric("lost_records_total", topic))
+    assert.equal(0, edge:metric("lost_records_total", topic), edge:log())
     assert.equal(0, edge:metric("failed", topic))
   end
   assert.is_nil(edge:log():match "[^\n]*stack traceback[^\n]*", edge:log())

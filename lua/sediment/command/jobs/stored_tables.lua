@@ -15,6 +15,7 @@ local OVERLAY_BYTES_MAX = 256 * 1024
 ---@field on_record fun() called for each record that is copied; it may raise
 ---@field scratch? sediment.store
 ---@field path? string its temporary directory
+---@field remover? file* the pipe to a process that removes that directory once the pipe closes
 ---@field copied table<string, true> the topics of the scratch store
 local StoredTables = {}
 StoredTables.__index = StoredTables
@@ -26,8 +27,15 @@ function StoredTables.new(store, on_record)
   return setmetatable({ store = store, on_record = on_record, copied = {} }, StoredTables)
 end
 
+-- A store needs named files, so only another process can remove it after a kill.
+local function start_remover(path)
+  local quoted = "'" .. path:gsub("'", "'\\''") .. "'"
+  return io.popen("trap '' HUP INT TERM; read -r _; exec rm -rf -- " .. quoted, "w")
+end
+
 local function open_scratch(self)
   self.path = must(core.temporary_create())
+  self.remover = start_remover(self.path)
   self.scratch = must(sediment.open(self.path .. "/disposable-store", { background = false }))
 end
 
@@ -74,10 +82,11 @@ end
 
 --- Removes the scratch store, and thus closes the tables that were opened in it.
 function StoredTables:remove_copies()
-  local scratch, path = self.scratch, self.path
-  self.scratch, self.path, self.copied = nil, nil, {}
+  local scratch, path, remover = self.scratch, self.path, self.remover
+  self.scratch, self.path, self.remover, self.copied = nil, nil, nil, {}
   if scratch then scratch:close() end
   if path then must(core.temporary_remove(path)) end
+  if remover then remover:close() end
 end
 
 return StoredTables
