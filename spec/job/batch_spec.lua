@@ -198,6 +198,33 @@ describe("a job with on_batch", function()
     end)
   end
 
+  it("ends with the newest records if another member overtakes what `order` has read", function()
+    assert(input:alter { partitions = 2 })
+    fill(1, 4, { partition = 0, timestamp = support.now - 10 })
+    fill(5, 6, { partition = 1 })
+    local last, has_joined = {}, false
+    start { order = "timestamp", idle_ms = 0, batch = { max = 2 }, on_batch = function(records)
+      for _, r in ipairs(records) do last[r.partition] = r.offset end
+      if has_joined then return end
+      has_joined = true
+      fill(7, 8, { partition = 1 })
+      local other = assert(store:consumer { group = "g", topics = { "t" } })
+      for _, r in ipairs(assert(other:poll())) do last[r.partition] = r.offset end
+      assert(other:commit() and other:close())
+    end }
+    assert(job:wait(60000))
+    assert(job:wait(60000)) -- The first call has not waited for the added records.
+    assert.same({ [0] = 3, 3 }, last)
+  end)
+
+  it("leaves another store's appends to a script with on_record", function()
+    local out, other = support.topic { max_message_bytes = 100 }
+    fill(1, 1)
+    local function on_record() out:append_async(nil, ("x"):rep(200)) end
+    assert(fixture.drain { group = "g", topics = { "t" }, on_record = on_record })
+    assert.equal("too_large", select(3, other:close()))
+  end)
+
   it("commits nothing whose append_async to another store has failed", function()
     local out = support.topic { max_message_bytes = 100 }
     fill(1, 1)

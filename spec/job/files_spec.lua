@@ -82,6 +82,12 @@ describe("a script file of store:job", function()
     assert.equal(io.stdout, io.stderr)
   end)
 
+  it("restores the program's own function", function()
+    local before, swap = io.open, "local open = io.open io.open = print io.open = open"
+    assert(start(write(swap, "on_record = function() end")):wait())
+    assert.equal(before, io.open)
+  end)
+
   it("repeats its records after a failed flush", function()
     fill_disk()
     local job = start(write("local out = io.open(PATH, 'a')", EXPORT))
@@ -97,6 +103,12 @@ describe("a script file of store:job", function()
     local path = write("local out = io.open(PATH, 'w')", EXPORT)
     fixture.fails("io", 'would retry if .* mode "a"', path)
     assert.equal(0, committed())
+  end)
+
+  it("stops after a failed flush if a new run would start its command again", function()
+    fill_disk()
+    local path = write("local out = io.open(PATH, 'a') io.popen('true', 'w'):close()", EXPORT)
+    fixture.fails("io", 'would retry if .* mode "a"', path)
   end)
 
   it("continues with a warning after a failure of its own flush", function()

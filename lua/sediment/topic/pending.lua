@@ -30,7 +30,7 @@ local watched
 pending.DUE_MAX = DUE_MAX
 pending.is_watched = false               -- whether pending.watch_all has been called
 
---- The jobs that wait for their scripts' appends, to any store; see job/hosted/appends.lua.
+--- The jobs that wait for their scripts' appends; see job/hosted/appends.lua.
 local owners = setmetatable({}, { __mode = "k" })
 pending.has_owners = false -- Compiled code can check this, but cannot call `calling_owner`.
 
@@ -39,10 +39,10 @@ function pending.set_owner(owner, is_owner)
   pending.has_owners = next(owners) ~= nil
 end
 
---- The one whose script is running, if any.
-function pending.calling_owner()
+--- The one that waits for an append to this store by the running code, if any.
+function pending.calling_owner(life)
   for owner in pairs(owners) do
-    if owner:is_calling() then return owner end
+    if owner:covers(life) and owner:is_calling() then return owner end
   end
 end
 
@@ -78,8 +78,8 @@ function Reports:is_busy()
 end
 
 --- Gives a new pending object to the job whose script is making the call, if there is one.
-function Reports.attribute(_, p)
-  local owner = pending.calling_owner()
+function Reports:attribute(p)
+  local owner = pending.has_owners and pending.calling_owner(self.life)
   if owner then owner:claim(p) end
 end
 

@@ -24,7 +24,7 @@ local NO_RETRY = '; the job would retry if the script opened its files in the mo
 ---@field last_failure? string
 ---@field has_dropped_buffer? boolean outside `on_batch`, since the last flush
 ---@field has_opened? boolean a file, since the last call of `on_batch` began
----@field truncates? boolean it has opened a file in a mode that a new run would empty it with
+---@field truncates? boolean it has opened an output that a new run might empty
 
 --- One job's view of them.
 ---@class sediment.job.files
@@ -88,7 +88,11 @@ function WRAPPERS.open(opened, open)
 end
 
 function WRAPPERS.popen(opened, popen)
-  return function(...) return note_file(opened, select(2, ...), popen(...)) end
+  return function(...)
+    local mode = select(2, ...)
+    if mode == "w" then opened.truncates = true end -- The command may be `gzip > FILE`.
+    return note_file(opened, mode, popen(...))
+  end
 end
 
 function WRAPPERS.output(opened, output)
@@ -111,21 +115,24 @@ end
 ---@param original table
 ---@return table
 function Files:library(original)
-  local wrapped, wrappers = {}, {}
+  local wrapped, wrappers, originals = {}, {}, weak_set()
   local function index(_, name)
     local value = original[name]
     if not (WRAPPERS[name] and value) then return value end
     if wrapped[name] ~= value then
       wrapped[name], wrappers[name] = value, WRAPPERS[name](self.opened, value)
+      originals[wrappers[name]] = value
     end
     return wrappers[name]
   end
+  -- A script that restores a function must not leave its wrapper in the program's `io`.
+  local function assign(_, name, value) original[name] = originals[value] or value end
   local function next_field(library, previous)
     local name = next(original, previous)
     if name ~= nil then return name, library[name] end
   end
   local function all_fields(library) return next_field, library, nil end
-  return setmetatable({}, { __index = index, __newindex = original, __pairs = all_fields })
+  return setmetatable({}, { __index = index, __newindex = assign, __pairs = all_fields })
 end
 
 -- Outside `on_batch`, a failed write is for the script to check, and it may have handled it.

@@ -99,6 +99,13 @@ local function commit_starts(run)
   return commits
 end
 
+-- `order` also reads ahead in partitions of which the batch has no record.
+local function seek_all(source, commits)
+  for topic, offsets in pairs(commits) do
+    for p, offset in pairs(offsets) do source:seek_partition(topic, p, offset) end
+  end
+end
+
 -- Discards all that was read since the last commit.
 local function rewind(self, commits)
   local run = self.run
@@ -109,6 +116,7 @@ local function rewind(self, commits)
       run.skipped:forget(span.topic, span.partition)
     end
   end
+  if run.source.is_merged then seek_all(run.source, commits) end
   run.counts.records = run.counts.records - #self.originals
   run.handled, run.in_hand, self.is_rewound = {}, run.in_hand and {}, true
   clear(self)
