@@ -10,7 +10,7 @@ local function command(units, ...)
   return function()
     assert(require "sediment.command"(arguments) == 0, "the command has failed")
     -- The command wraps the standard streams, which can be done only once in a process.
-    require("sediment.command.terminal.output").install = function() end
+    rawset(require "sediment.command.terminal.output", "install", function() end)
     return units
   end
 end
