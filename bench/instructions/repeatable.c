@@ -20,9 +20,12 @@ static __thread bool is_main_thread __attribute__((tls_model("initial-exec")));
 
 __attribute__((constructor)) static void mark_main_thread(void) { is_main_thread = true; }
 
+/* The C library's names for these parameters are reserved. */
+/* NOLINTBEGIN(readability-inconsistent-declaration-parameter-name) */
 EXPORTED int clock_gettime(clockid_t clock, struct timespec *now) {
   (void)clock;
-  int64_t ns = is_main_thread ? (elapsed_ns += STEP_NS) : elapsed_ns;
+  if (is_main_thread) elapsed_ns += STEP_NS;
+  int64_t ns = elapsed_ns;
   now->tv_sec = START_S + ns / NS_PER_S;
   now->tv_nsec = ns % NS_PER_S;
   return 0;
@@ -50,3 +53,4 @@ EXPORTED ssize_t getrandom(void *buffer, size_t size, unsigned flags) {
   for (size_t i = 0; i < size; i++) bytes[i] = (uint8_t)mix(++random_bytes);
   return (ssize_t)size;
 }
+/* NOLINTEND(readability-inconsistent-declaration-parameter-name) */

@@ -53,7 +53,7 @@ describe("the results of append_async", function()
   -- LuaJIT compiles this loop, and runs finalizers wherever it leaves a trace.
   it("are each reported once if finalizers append and deliver during a hot loop", function()
     local topic, store = real.topic_of({}, PATIENT)
-    local begun, finalized, reported, is_running = 10 * COUNT, 0, {}, true
+    local begun, finalized, reported, is_running = 0, 0, {}, true
     local options = {}
     function options.on_done(offset) reported[offset] = (reported[offset] or 0) + 1 end
     local function finalizer()
@@ -63,11 +63,14 @@ describe("the results of append_async", function()
       store:deliver(0)
       support.finalized(finalizer)
     end
+    collectgarbage()
     for _ = 1, 20 do support.finalized(finalizer) end
-    for i = 1, begun do assert(topic:append_async("k" .. i, ("v"):rep(200) .. i, options)) end
+    while begun < 10 * COUNT or finalized == 0 do -- A cycle takes longer with a large heap.
+      begun = begun + 1
+      assert(topic:append_async("k" .. begun, ("v"):rep(200) .. begun, options))
+    end
     is_running = false
     assert(topic:flush())
-    assert.is_true(finalized > 0)
     assert.same({ begun + finalized, 0 }, { topic:latest(), store:pending() })
     for offset = 0, begun + finalized - 1 do assert.equal(1, reported[offset]) end
   end)

@@ -11,7 +11,7 @@ enum { METADATA_MAX = 4096 };
 int sdm_script_tag(const sdm_log *l, char tag[SDM_SCRIPT_TAG_SIZE]) {
   char *text = NULL, *path = sdm_format("%s/partition.metadata", l->dir);
   char encoded[SDM_UUID_TEXT + 1];
-  size_t size;
+  size_t size = 0;
   sdm_uuid id;
   int rc = path ? sdm_fs_read_all(l->fs, path, METADATA_MAX, &text, &size) : sdm_no_memory();
   if (rc == 0) rc = sdm_metadata_decode(&id, text, size);

@@ -8,7 +8,7 @@
 #include "base/mem.h"
 #include "base/xxh.h"
 #include "lua/local.h"
-#include "os/user_file.h"
+#include "os/temporary/files.h"
 
 static const char SPOOL[] = "sediment.spool";
 
