@@ -268,7 +268,8 @@ describe("whether views are complete", function()
       { complete = complete, ready = complete, failing_rows = failing, consistent_since = since }
     assert.same({ complete and 1 or 0, since or 0 }, { metric "ready", metric "consistent_since" })
     assert.same({ complete and 1 or 0, failing }, { metric "complete", metric "failing_rows" })
-    assert.matches("views\ng +%d+ +[%d,]+ +" .. text .. "\n$", (fixture.sediment "groups"))
+    local listing = fixture.sediment("groups"):gsub(" +job\n", "\n"):gsub("  failed: .*\n", "\n")
+    assert.matches("views\ng +%d+ +[%d,]+ +" .. text .. "\n$", listing)
     assert.matches("\nviews: " .. text .. "\n", (fixture.sediment("groups", "g")))
     local listed = fixture.sediment("groups", "--json")
     for _, line in ipairs { listed, (fixture.sediment("groups", "g", "--json")) } do

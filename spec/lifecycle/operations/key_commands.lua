@@ -74,7 +74,7 @@ steps.write_by_command = {
   end,
 }
 
-steps.load = {
+steps.load_file = {
   weight = 1,
   draw = function(r) return draw.keyed(r, { crash = draw.crash(r, 10) }) end,
   run = function(world, step, topic)
