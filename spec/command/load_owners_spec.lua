@@ -235,6 +235,7 @@ describe("the owners of a table", function()
   end)
 
   it("are found in what the last release has saved", function()
+    if _VERSION ~= "Lua 5.4" and not jit then return pending "releases are not built for it" end
     local tree = releases.build(releases.LAST)
     if not tree then return pending "needs the git history" end
     assert(store:topic("out", { cleanup_policy = "compact" }))

@@ -119,10 +119,15 @@ describe("a script file of store:job", function()
     assert.matches("dropped any buffered output", stats.warnings[1])
   end)
 
-  it("keeps no file of a failed call of on_batch open", function()
-    local leaking = "on_batch = function() OUT[io.open(PATH, 'a')] = true error 'down' end"
+  it("closes the files that a failed call of on_batch has dropped", function()
+    local leaking = [[on_batch = function()
+      for _ = 1, 30 do OUT[io.open(PATH, 'a')] = true end
+      error 'down'
+    end]]
     await_retry(start(write("OUT = setmetatable({}, { __mode = 'k' })", leaking)))
-    for file in pairs(rawget(_G, "OUT")) do assert.not_equal("file", io.type(file)) end
+    local open = 0
+    for file in pairs(rawget(_G, "OUT")) do open = open + (io.type(file) == "file" and 1 or 0) end
+    assert.is_true(open <= 3, open) -- LuaJIT can keep the last ones in a stack slot or a trace.
   end)
 
   it("commits no earlier record after it has failed on a write", function()
