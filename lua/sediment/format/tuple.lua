@@ -14,6 +14,8 @@ local ESCAPES, PLAIN = { ["\0"] = "\1\1", ["\1"] = "\1\2" }, { ["\1"] = "\0", ["
 local COMPLEMENTS = {}
 for digit = 0, 9 do COMPLEMENTS[tostring(digit)] = tostring(9 - digit) end
 
+local function is_exact(n) return n and n < EXACT and n > -EXACT end
+
 -- ---- encoding ----
 
 local function decimal(is_negative, exponent, digits)
@@ -91,7 +93,7 @@ function tuple.parts(key)
   for bytes in key:gmatch(EACH_PART) do
     local text, is_number = part_text(bytes)
     local n = is_number and tonumber(text)
-    parts[#parts + 1] = n and n < EXACT and n > -EXACT and n or text
+    parts[#parts + 1] = is_exact(n) and n or text
   end
   return parts
 end
@@ -114,7 +116,7 @@ function tuple.is_number(part) return part ~= nil and find(part, "^\1[nop]") ~= 
 ---@return number?
 function tuple.spelled_number(part)
   local n = tonumber(part:sub(1, -2))
-  return n and n < EXACT and n > -EXACT and n or nil
+  return is_exact(n) and n or nil
 end
 
 --- The leading parts of a key, from its first one to the whole key.
