@@ -63,11 +63,14 @@ describe("the results of append_async", function()
       store:deliver(0)
       support.finalized(finalizer)
     end
+    -- A finalizer that outlived the store would raise, and that can crash LuaJIT.
+    finally(function() is_running = false end)
     collectgarbage()
     for _ = 1, 20 do support.finalized(finalizer) end
     while begun < 10 * COUNT or finalized == 0 do -- A cycle takes longer with a large heap.
       begun = begun + 1
       assert(topic:append_async("k" .. begun, ("v"):rep(200) .. begun, options))
+      if begun % (10 * COUNT) == 0 then assert(topic:flush()) end -- The queues are bounded.
     end
     is_running = false
     assert(topic:flush())
