@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include "base/err.h"
@@ -49,6 +50,21 @@ int64_t sdm_user_file_changed_ms(const char *path) {
   struct stat info;
   if (stat(path, &info) != 0 || !S_ISREG(info.st_mode)) return 0;
   return (int64_t)info.st_ctim.tv_sec * 1000 + info.st_ctim.tv_nsec / 1000000;
+}
+
+static bool lacks_space(int fd, const struct stat *info, size_t size) {
+  if (S_ISCHR(info->st_mode)) return write(fd, "", 0) < 0 && errno == ENOSPC;
+  struct statvfs disk;
+  if (!S_ISREG(info->st_mode) || fstatvfs(fd, &disk) != 0) return false;
+  if ((uint64_t)disk.f_bavail * disk.f_frsize >= size) return false;
+  /* The bytes may still fit into the file's last block, or into the blocks reserved for root. */
+  return fallocate(fd, FALLOC_FL_KEEP_SIZE, info->st_size, (off_t)size) != 0 && errno == ENOSPC;
+}
+
+bool sdm_user_file_lacks_space(int fd, const char *path, size_t size) {
+  struct stat opened, named;
+  if (fstat(fd, &opened) != 0 || !lacks_space(fd, &opened, size)) return false;
+  return stat(path, &named) == 0 && named.st_dev == opened.st_dev && named.st_ino == opened.st_ino;
 }
 
 int sdm_user_directory_open(const char *path) {

@@ -19,6 +19,10 @@ int64_t sdm_user_file_changed_ms(const char *path);
 /* Whether the file has this size and modification time. Archives drop the nanoseconds. */
 bool sdm_user_file_matches(int directory, const char *name, size_t size, struct timespec modified);
 
+/* Whether appending this many bytes would fail for lack of space. It is false if the path now names
+** another file, since the caller should then open that. */
+bool sdm_user_file_lacks_space(int fd, const char *path, size_t size);
+
 /* Returns a descriptor for sdm_user_file_matches, or -1, in which no file matches. */
 int sdm_user_directory_open(const char *path);
 void sdm_user_directory_close(int directory);

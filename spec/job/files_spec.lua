@@ -75,6 +75,17 @@ describe("a script file of store:job", function()
     own:close()
   end)
 
+  it("finds the fields of io without metamethods", function()
+    local listing = [[OUT = {} for name in next, io do OUT[name] = rawget(io, name) and true end
+      rawset(io, "extra", 1) OUT.extra = io.extra == 1 and _G.io.extra == 1 or nil
+      assert(next { 7 } == 1 and rawget({ 7 }, 1) == 7 and rawset({}, 1, 7)[1] == 7)]]
+    finally(function() rawset(io, "extra", nil) end)
+    assert(start(write(listing, "on_record = function() end")):wait())
+    local expected = { extra = true }
+    for name in pairs(io) do expected[name] = true end
+    assert.same(expected, rawget(_G, "OUT"))
+  end)
+
   it("has its changes to io reach the program", function()
     local before = io.stderr
     finally(function() rawset(io, "stderr", before) end)
@@ -96,6 +107,15 @@ describe("a script file of store:job", function()
     free_disk()
     assert(job:wait(60000))
     assert.equal("123", exported())
+  end)
+
+  it("repeats no record while the disk is full", function()
+    fill_disk()
+    local count = "on_record = function(r) OUT = (OUT or 0) + 1 out:write(r.value) end"
+    local job = start(write("local out = io.open(PATH, 'a')", count))
+    assert.matches("No space", await_retry(job))
+    assert(job:run(100))
+    assert.same({ 3, 0, "retrying" }, { rawget(_G, "OUT"), committed(), job:stats().state })
   end)
 
   it("stops after a failed flush if a new run would empty its file", function()

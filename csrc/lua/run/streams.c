@@ -1,8 +1,11 @@
 /* Finds the failures of a script's files, which the script itself may have ignored. */
+#include <errno.h>
 #include <stdio.h>
 #include <stdio_ext.h>
+#include <string.h>
 
 #include "lua/local.h"
+#include "os/user_file.h"
 
 /* core.take_stream_error(open file) -> whether a call has failed since the last time, and whether
 ** the file has a buffer. In LuaJIT the file may have another metatable, so only the caller can
@@ -15,6 +18,17 @@ static int take_stream_error(lua_State *L) {
   lua_pushboolean(L, has_failed);
   lua_pushboolean(L, __fbufsize(stream) > 1);
   return 2;
+}
+
+/* core.check_stream_space(open file, path) -> a message if the disk has no space for its buffer */
+static int check_stream_space(lua_State *L) {
+  luaL_checktype(L, 1, LUA_TUSERDATA);
+  FILE *stream = *(FILE **)lua_touserdata(L, 1);
+  const char *path = luaL_checkstring(L, 2);
+  size_t size = __fpending(stream);
+  if (size == 0 || !sdm_user_file_lacks_space(fileno(stream), path, size)) return 0;
+  lua_pushstring(L, strerror(ENOSPC));
+  return 1;
 }
 
 #if LUA_VERSION_NUM >= 503
@@ -77,6 +91,7 @@ static int watch_close(lua_State *L) {
 
 const luaL_Reg sdml_streams_functions[] = {
     {"take_stream_error", take_stream_error},
+    {"check_stream_space", check_stream_space},
 #if LUA_VERSION_NUM >= 503
     {"watch_close", watch_close},
 #endif

@@ -18,6 +18,7 @@ local NO_RETRY = '; the job would retry if the script opened its files in the mo
 --- What all jobs of a script have in common.
 ---@class sediment.job.opened_files
 ---@field is_writable table<file*, boolean> by each file
+---@field paths table<file*, string> as the script has given them to io.open
 ---@field callers table<sediment.job.files, true> those that are in a call of `on_batch`
 ---@field watched table<file*, true> the files during such calls; none is collected meanwhile
 ---@field failures integer
@@ -40,8 +41,9 @@ local by_script = {}
 local function weak_set() return setmetatable({}, { __mode = "k" }) end
 
 local function opened_by(path)
-  by_script[path] = by_script[path]
-    or { is_writable = weak_set(), callers = weak_set(), watched = {}, failures = 0 }
+  by_script[path] = by_script[path] or {
+    is_writable = weak_set(), paths = weak_set(), callers = weak_set(), watched = {}, failures = 0,
+  }
   return by_script[path]
 end
 
@@ -60,8 +62,9 @@ local function watch(opened, file)
 end
 
 -- Passes the results of opening a file through.
-local function note_file(opened, mode, file, ...)
+local function note_file(opened, path, mode, file, ...)
   if io_type(file) == "file" then
+    opened.paths[file] = path
     opened.is_writable[file] = type(mode) == "string" and mode:find "[wa+]" ~= nil
     opened.has_opened = true
     if next(opened.callers) then watch(opened, file) end
@@ -81,9 +84,9 @@ local WRAPPERS = {}
 
 function WRAPPERS.open(opened, open)
   return function(...)
-    local mode = select(2, ...)
+    local path, mode = ...
     if type(mode) == "string" and mode:find "^w" then opened.truncates = true end
-    return note_file(opened, mode, open(...))
+    return note_file(opened, path, mode, open(...))
   end
 end
 
@@ -91,7 +94,7 @@ function WRAPPERS.popen(opened, popen)
   return function(...)
     local mode = select(2, ...)
     if mode == "w" then opened.truncates = true end -- The command may be `gzip > FILE`.
-    return note_file(opened, mode, popen(...))
+    return note_file(opened, nil, mode, popen(...))
   end
 end
 
@@ -99,7 +102,7 @@ function WRAPPERS.output(opened, output)
   return function(...)
     if type((...)) ~= "string" then return output(...) end
     opened.truncates = true
-    return note_file(opened, "w", output(...))
+    return note_file(opened, nil, "w", output(...))
   end
 end
 
@@ -168,12 +171,24 @@ function Files:has_failed_write()
   return self.opened.has_dropped_buffer == true
 end
 
---- Once it has failed, it does so until `forget_failures`. That failure is transient, unless a new
+-- A flush that fails drops the buffer, and only a new run could write that again. So on a full disk
+-- the job keeps its buffers and waits. Returns the system's message.
+local function find_full_disk(opened)
+  for file, path in pairs(opened.paths) do
+    local is_output = io_type(file) == "file" and opened.is_writable[file]
+    local reason = is_output and core.check_stream_space(file, path)
+    if reason then return reason end
+  end
+end
+
+--- Once a flush has failed, it fails until `forget_failures`. A failure is transient, unless a new
 --- run would empty a file that has committed output.
 ---@param notify? sediment.notify
 ---@return true?, string?, string?
 function Files:flush(notify)
   local opened = self.opened
+  local reason = not opened.truncates and find_full_disk(opened)
+  if reason then return transient.fail(file_failure.of_write(reason), "io") end
   flush_all(opened)
   if opened.has_dropped_buffer and notify and not self.has_warned then
     self.has_warned = true
