@@ -217,14 +217,6 @@ describe("a job with on_batch", function()
     assert.same({ [0] = 3, 3 }, last)
   end)
 
-  it("leaves another store's appends to a script with on_record", function()
-    local out, other = support.topic { max_message_bytes = 100 }
-    fill(1, 1)
-    local function on_record() out:append_async(nil, ("x"):rep(200)) end
-    assert(fixture.drain { group = "g", topics = { "t" }, on_record = on_record })
-    assert.equal("too_large", select(3, other:close()))
-  end)
-
   it("commits nothing whose append_async to another store has failed", function()
     local out = support.topic { max_message_bytes = 100 }
     fill(1, 1)

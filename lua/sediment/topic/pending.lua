@@ -39,11 +39,17 @@ function pending.set_owner(owner, is_owner)
   pending.has_owners = next(owners) ~= nil
 end
 
---- The one that waits for an append to this store by the running code, if any.
+--- The one that checks an append to this store by the running code, if any. If one script runs
+--- another job, the store's own job has precedence.
 function pending.calling_owner(life)
+  local found
   for owner in pairs(owners) do
-    if owner:covers(life) and owner:is_calling() then return owner end
+    if owner:covers(life) and owner:is_calling() then
+      if owner.life == life then return owner end
+      found = owner
+    end
   end
+  return found
 end
 
 -- ------------------------------------------------------------------------------------------------------------------------------- reports

@@ -1,8 +1,7 @@
 -- The calls of append_async that a job's script has made. The job commits only after those have
 -- succeeded, and does not depend on the appends of the rest of the program.
 --
--- Only a job with `on_batch` waits for other stores than its own. Released scripts handle those
--- results themselves, and rely on the job not to block for them or to call their callbacks.
+-- Only a job with `on_batch` waits for other stores than its own; see other_appends.lua.
 local check = require "sediment.base.check"
 local deep_copy = require "sediment.base.deep_copy"
 local errors = require "sediment.base.errors"

@@ -27,6 +27,17 @@ local function new_pace(engine)
   end
 end
 
+local function check_appends(host, appends, other_appends)
+  function host.confirm_appends()
+    if appends then appends:confirm() end
+    if other_appends then other_appends:confirm() end
+    return true
+  end
+  function host.has_failed_append()
+    return appends and appends:has_failed() or other_appends and other_appends:has_failed()
+  end
+end
+
 local function watch_files(host, files)
   function host.flush_output() return files:flush(host.notify) end
   function host.has_failed_write() return files:has_failed_write() end
@@ -44,14 +55,13 @@ return function(engine)
     clock = { monotonic_ms = core.monotonic_ms, wall_ms = engine.now },
     should_stop = function() return engine.is_stopping or life.closed or scheduler:stopping() end,
     notify = function(...) engine:notify(...) end,
-    confirm_appends = appends and function() return appends:confirm() end or succeed,
-    has_failed_append = function() return appends and appends:has_failed() end,
     watch_records = appends and function(on_record) return appends:watch(on_record) end,
     will_retry = function(message) return engine:will_retry(message) end,
     flush_output = succeed, begin_call = nothing, end_call = nothing, output_failure = nothing,
     on_moved = nothing, describe = describe,
     progress = function() return NO_PROGRESS end, outlives_failed_edit = true,
   }
+  check_appends(host, appends, engine.other_appends)
   if engine.files then watch_files(host, engine.files) end
   if scheduler ~= Scheduler.blocking then host.slice_ms, host.pace = SLICE_MS, new_pace(engine) end
   return host
