@@ -153,7 +153,7 @@ describe("monitoring", function()
 
   it("serves the documented nginx location", function()
     if server.missing then return pending(server.missing) end
-    local conf = manual.blocks("docs/monitoring.md", "nginx")[1].code:gsub("/var/lib/app/log", path)
+    local conf = manual.blocks("docs/operations.md", "nginx")[1].code:gsub("/var/lib/app/log", path)
     local init, http = conf:match "init_worker_by_lua_block (%b{})(.*)"
     http = http:gsub("listen [%d.:]+", "listen unix:%%(folder)/metrics")
     local nginx = server.start { workers = 2, init_worker = init:sub(2, -2), http = http }

@@ -36,8 +36,8 @@ describe("the manual's examples", function()
   end
 
   local checked = {
-    "api", "configs", "consumers", "kafka-cluster", "migration", "upgrading", "tiered-storage",
-    "mirroring", "cluster-reference",
+    "api", "configs", "consumers", "kafka-cluster", "upgrading", "tiered-storage", "mirroring",
+    "cluster-reference",
   }
   for _, page in ipairs(disk.list("docs/api", ".md")) do
     checked[#checked + 1] = "api/" .. page:match "(.*)%.md"
@@ -48,7 +48,8 @@ describe("the manual's examples", function()
       it(name .. ".md: " .. block.heading, function()
         local expected = {}
         for text in block.code:gmatch "%-%-> ([^\n]+)" do expected[#expected + 1] = text end
-        local output = run(SETUP .. (name == "migration" and PARTITION or "") .. block.code)
+        local needs_partition = name == "kafka-cluster" and block.code:find '"prices%-0"'
+        local output = run(SETUP .. (needs_partition and PARTITION or "") .. block.code)
         if expected[1] then assert.equal(table.concat(expected, " "), output) end
       end)
     end

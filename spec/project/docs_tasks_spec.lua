@@ -47,7 +47,7 @@ describe("the examples of", function()
   -- A Lua block that starts with a file name is saved, and a job's script is only compiled. The
   -- others form one program, which runs after the page's shell sessions.
   for _, name in ipairs {
-    "backups", "compaction", "concepts", "expiry", "formats", "kafka-differences", "key-value",
+    "compaction", "concepts", "expiry", "formats", "kafka-differences", "key-value",
     "loading", "redis", "reliability", "state-tables", "topics", "transactions", "views",
     "watching", "windows",
   } do

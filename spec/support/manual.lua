@@ -27,6 +27,14 @@ function manual.blocks(page, language)
   return blocks
 end
 
+--- Returns the code of the first block in one language under a heading.
+function manual.block(page, language, heading)
+  for _, block in ipairs(manual.blocks(page, language)) do
+    if block.heading == heading then return block.code end
+  end
+  error(("%s has no %s block under '%s'"):format(page, language, heading))
+end
+
 --- Returns a page without its code blocks.
 function manual.prose(page) return (manual.read(page):gsub("```.-```", "")) end
 
