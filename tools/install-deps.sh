@@ -73,6 +73,7 @@ look() {
     have patch || missing need patch 'applies the mutations of make sabotage'
     have busted || missing need lua-busted 'runs the specs'
     "${LUA54:-lua5.4}" -e 'require "cjson"' > /dev/null 2>&1 || missing need lua-cjson 'reads the change events of an example'
+    have c++ || missing need g++ 'compiles a C++ program with sediment.h'
     have sqlite3 || missing need sqlite3 'the database of a recipe'
     have luacheck || missing need lua-check 'checks the Lua code'
     { has_argparse "${LUA54:-lua5.4}" && has_argparse "${LUAJIT:-luajit}"; } || missing need lua-argparse 'parses the arguments of the sediment command'

@@ -5,6 +5,10 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#ifdef __cplusplus
+extern "C" {
+#endif
+
 typedef struct sdm_buf {
   uint8_t *data;
   size_t size;
@@ -22,5 +26,9 @@ int sdm_buf_concat(sdm_buf *b, const char *const *texts);
 void sdm_buf_free(sdm_buf *b);                               /* leaves it empty and valid */
 
 static inline void sdm_buf_clear(sdm_buf *b) { b->size = 0; }
+
+#ifdef __cplusplus
+}
+#endif
 
 #endif

@@ -8,6 +8,10 @@
 
 #include <stdbool.h>
 
+#ifdef __cplusplus
+extern "C" {
+#endif
+
 /* X(constant, value, name as Lua sees it). The names are API (design: "Codes"); the values are not. */
 #define SDM_CODE_MAP(X)                                                                                                            \
   X(OFFSET_OUT_OF_RANGE, -1, "offset_out_of_range")                                                                                \
@@ -82,5 +86,9 @@ int sdm_failure_tell(const sdm_failure *f);             /* makes it the thread's
 
 const char *sdm_errmsg(void);           /* the thread's last message, never NULL */
 const char *sdm_code_name(int code);    /* "corrupt" for SDM_CORRUPT; "ok" for values >= 0; "unknown" for others */
+
+#ifdef __cplusplus
+}
+#endif
 
 #endif
