@@ -1,4 +1,4 @@
-/* One key whose records lie in several partitions (docs/state-tables.md).
+/* One key whose records lie in several partitions (docs/api/table.md).
 **
 ** A version is the key's last record in one partition. An entry holds the version that wins, and
 ** the others too, because retention or a newer record can make one of them win later.

@@ -40,7 +40,8 @@ describe("the manual's examples", function()
     "cluster-reference",
   }
   for _, page in ipairs(disk.list("docs/api", ".md")) do
-    checked[#checked + 1] = "api/" .. page:match "(.*)%.md"
+    -- The programs of api/formats.md continue its shell session, so docs_tasks_spec.lua runs them.
+    if page ~= "formats.md" then checked[#checked + 1] = "api/" .. page:match "(.*)%.md" end
   end
 
   for _, name in ipairs(checked) do
@@ -199,9 +200,9 @@ describe("the manual's examples", function()
     end)
   end
 
-  it("shared-dict.md", function()
+  it("openresty.md: the persistent dict", function()
     for count = 1, 2 do
-      start("A persistent shared dict", "docs/shared-dict.md")
+      start "A persistent shared dict"
       nginx.socket = nginx.folder .. "/8080"
       assert.equal("request " .. count .. " of the day\n", nginx:get "/")
       nginx:stop()

@@ -36,9 +36,14 @@ describe("the examples of", function()
     assert.equal(table.concat(expected, " "), words(output))
   end
 
-  it("the table of docs/redis.md", function()
-    local lines = { manual.blocks("docs/redis.md", "lua")[1].code, 'local k, v = "k", "1"' }
-    for call in manual.read("docs/redis.md"):gmatch "| `(kv:[^`]+)`" do
+  it("the table of Redis commands", function()
+    local page = "docs/key-value.md"
+    local lines = {
+      'local store = assert(require("sediment").open "app-store")',
+      manual.block(page, "lua", "Coming from Redis or ngx.shared.DICT"),
+      'local k, v = "k", "1"',
+    }
+    for call in manual.read(page):gmatch "| `(kv:[^`]+)`" do
       lines[#lines + 1] = (call == "kv:get(k)" and "assert(not %s)" or "assert(%s)"):format(call)
     end
     check_program(table.concat(lines, "\n") .. "\nprint(kv:get(k)) --> 7")
@@ -47,9 +52,8 @@ describe("the examples of", function()
   -- A Lua block that starts with a file name is saved, and a job's script is only compiled. The
   -- others form one program, which runs after the page's shell sessions.
   for _, name in ipairs {
-    "compaction", "concepts", "expiry", "formats", "kafka-differences", "key-value",
-    "loading", "redis", "reliability", "state-tables", "topics", "transactions", "views",
-    "watching", "windows",
+    "api/formats", "compaction", "expiry", "kafka-differences", "key-value", "loading",
+    "reliability", "topics", "views", "watching", "windows",
   } do
     local page = "docs/" .. name .. ".md"
     it(page, function()

@@ -5,7 +5,7 @@ local support = require "support"
 
 local contents = state_spec.contents
 
--- The rule of docs/state-tables.md, applied to what the log holds.
+-- The rule of docs/api/table.md, applied to what the log holds.
 local function state_of_log(topic)
   local winners, words = {}, {}
   for p = 0, topic:partitions() - 1 do

@@ -1,4 +1,4 @@
---- A persistent ngx.shared.DICT on a shared table; see docs/shared-dict.md.
+--- A persistent ngx.shared.DICT on a shared table; see docs/openresty.md.
 ---
 ---     ngx.shared.sessions = assert(require("resty.sediment.dict").new(store, "sessions"))
 ---

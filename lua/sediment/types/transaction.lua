@@ -8,7 +8,7 @@ local store = {}
 ---@field sync? boolean return only when the commit is durable
 ---@field retries? integer how often the function runs again after a conflict; default 1000
 
----Runs `f`, and commits what it has written through `tx` as a whole (docs/transactions.md).
+---Runs `f`, and commits what it has written through `tx` as a whole (docs/key-value.md).
 ---@param f fun(tx: sediment.transaction): ...
 ---@param options? sediment.transaction_options
 ---@return true? committed

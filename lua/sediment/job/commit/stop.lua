@@ -1,5 +1,5 @@
 -- The messages with which a job stops because continuing could give a wrong result. Each lists the
--- user's choices, which docs/job-recovery.md and docs/checkpoints.md explain.
+-- user's choices, which docs/job-recovery.md explains.
 local errors = require "sediment.base.errors"
 
 local stop = {}
