@@ -1,4 +1,4 @@
-# The manual as HTML: make site. The navigation comes from the tables in docs/index.md and api.md.
+# The manual as HTML: make site. The navigation comes from the links in docs/index.md and api.md.
 site_name: Sediment
 site_dir: build/site
 strict: true

@@ -34,8 +34,11 @@ describe("the manual", function()
 
   it("lists every page in its index", function()
     local index = manual.read "docs/index.md"
+    local introduction = index:match "^(.-)\n## " -- The site's navigation has its links too.
     for _, name in ipairs(disk.list("docs", ".md")) do
-      assert.truthy(name == "index.md" or index:find("(" .. name .. ") |", 1, true), name)
+      local link = "(" .. name .. ")"
+      local is_listed = index:find(link .. " |", 1, true) or introduction:find(link, 1, true)
+      assert.truthy(name == "index.md" or is_listed, name)
     end
   end)
 

@@ -1,7 +1,8 @@
 """Derives the navigation from the manual's index, so that each page is listed only once."""
 import re
 
-ROW = re.compile(r"\| \[([^]]+)\]\(([^)#]+)\) \|")
+LINK = re.compile(r"\[([^]]+)\]\(([^)#]+)\)")
+ROW = re.compile(rf"\| {LINK.pattern} \|")
 
 
 def on_files(files, config):
@@ -16,6 +17,7 @@ def on_files(files, config):
     def entries(text):
         return [entry(title, uri) for title, uri in ROW.findall(text)]
 
-    sections = text_of("index.md").split("\n## ")[1:]
+    introduction, *sections = text_of("index.md").split("\n## ")
     config.nav = [{"Contents": "index.md"}]
+    config.nav += [{title.capitalize(): uri} for title, uri in LINK.findall(introduction)]
     config.nav += [{section.splitlines()[0]: entries(section)} for section in sections]
