@@ -1,4 +1,4 @@
-/* Appends to several partitions at once (ARCHITECTURE.md). */
+/* Appends to several partitions at once (journal/README.md). */
 #ifndef SDM_JOURNAL_COMMIT_H
 #define SDM_JOURNAL_COMMIT_H
 

@@ -1,7 +1,7 @@
 /* The redo journal of a store's transactions: its creation, upkeep and removal.
 **
 ** The journal exists from the first commit until the last writer closes the store, so a store at
-** rest has only Kafka's plain batches. ARCHITECTURE.md describes the protocol.
+** rest has only Kafka's plain batches. journal/README.md describes the protocol.
 */
 #ifndef SDM_JOURNAL_JOURNAL_H
 #define SDM_JOURNAL_JOURNAL_H

@@ -32,6 +32,19 @@ describe("the manual", function()
     for path in paths:gmatch "[^\n]+" do assert.is_true(disk.exists(path), path) end
   end)
 
+  it("names only files that exist in ARCHITECTURE.md and CONTRIBUTING.md", function()
+    local missing = {}
+    for _, page in ipairs { "ARCHITECTURE.md", "CONTRIBUTING.md" } do
+      for code in manual.prose(page):gmatch "`([^`]+)`" do
+        local path = code:match "^[a-z_]+/[a-z_/]*%.[a-z]+$" or code:match "^[a-z_/]+/$"
+        if path and not (disk.exists(path) or disk.exists("lua/sediment/" .. path)) then
+          missing[#missing + 1] = page .. ": " .. path
+        end
+      end
+    end
+    assert.same({}, missing)
+  end)
+
   it("lists every page in its index", function()
     local index = manual.read "docs/index.md"
     local introduction = index:match "^(.-)\n## " -- The site's navigation has its links too.
@@ -56,8 +69,7 @@ describe("the manual", function()
   end)
 
   it("wraps prose at 100 columns", function()
-    local pages =
-      scripts.shell "ls *.md bench/*.md csrc/*/*.md docs/*.md docs/api/*.md lua/*/*/*.md"
+    local pages = scripts.shell "ls *.md bench/*.md; find csrc docs lua -name '*.md'"
     for page in pages:gmatch "[^\n]+" do
       for line in manual.prose(page):gmatch "[^\n]+" do
         local columns = #line:gsub("[\128-\191]", "")

@@ -46,4 +46,7 @@ it("the installed manual has no dead link, even from a package's source without 
   assert.matches("done\n$", scripts.shell(make:format(source, quote(prefix))))
   check_links(prefix .. "/share")
   assert.truthy(disk.exists(prefix .. "/share/doc/sediment/examples/nginx/login.lua"))
+  for page in scripts.shell("find csrc lua -name '*.md'"):gmatch "[^\n]+" do
+    assert.is_true(disk.exists(prefix .. "/share/doc/sediment/" .. page), page)
+  end
 end)

@@ -1,4 +1,4 @@
-/* A transaction's records in one partition: its part (ARCHITECTURE.md).
+/* A transaction's records in one partition: its part (csrc/journal/README.md).
 **
 ** A part is first written beyond the published end. It counts from the moment that its commit is
 ** decided, which readers test without a lock, so that none waits for the committer to publish it.
