@@ -9,6 +9,8 @@ ROOT = Path(__file__).resolve().parents[2]
 LINK = re.compile(r"(?<=\]\()[\w./-]+(?=[#)])")
 FENCE_TITLE = re.compile(r"^(```\w+) .*", re.MULTILINE)  # MkDocs would take the block for text.
 NOT_SEARCHED = "---\nsearch:\n  exclude: true\n---\n"
+# The overviews of the code have the subjects of the guides, and would outrank them in a search.
+CODE_OVERVIEW = re.compile(r"(csrc|lua)/(.*/)?README\.md")
 
 
 def uri_of(path):
@@ -45,4 +47,6 @@ def on_files(files, config):
         if uri_of(path) in files.src_uris:
             continue
         text = relink(path, targets) if path.endswith(".md") else listing(path)
+        if CODE_OVERVIEW.fullmatch(path):
+            text = NOT_SEARCHED + text
         files.append(File.generated(config, uri_of(path), content=text))
