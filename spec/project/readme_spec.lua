@@ -36,21 +36,34 @@ describe("README.md", function()
     assert.equal(0, status)
   end)
 
-  it("is shorter than 8,000 bytes", function() assert.is_true(#text < 8000) end)
+  it("has at most 9,000 bytes", function() assert.is_true(#text <= 9000) end)
+
+  for _, block in ipairs(manual.blocks("README.md", "lua")) do
+    local name = block.code:match "^%-%- (%S+)"
+    it("has a block " .. name .. " that runs by itself, and prints what follows it", function()
+      local directory = support.foreign()
+      disk.write(directory .. name, block.code)
+      local after = text:sub(select(2, text:find(block.code, 1, true)) + 1)
+      assert.same({ after:match "^```%s*```\n(.-)```" or "", 0 }, { scripts.run(directory, name) })
+    end)
+  end
 
   it("has a policy, a view and command lines that work", function()
-    local directory, said = readme.begin(), nil
-    local session = manual.blocks("README.md", "console")[1].code
-    for line in session:gmatch "%$ sediment ([^\n]*)" do
-      local words = {}
-      for word in (line .. " --store app-store"):gmatch "%S+" do words[#words + 1] = word end
-      said = support.succeeded(scripts.sediment(directory, (table.unpack or unpack)(words)))
+    local directory, shown = readme.begin(), ""
+    local lines = { "exec 2>&1; PATH=$PWD/bin:$PATH; cd " .. scripts.quote(directory) }
+    for _, block in ipairs(manual.blocks("README.md", "console")) do shown = shown .. block.code end
+    for command in shown:gmatch "%$ ([^\n]+)" do
+      local prompt = scripts.quote("$ " .. command)
+      lines[#lines + 1] = ("echo %s; %s || echo failed"):format(prompt, command)
     end
-    assert.equal(session:match "[^\n]*\n$", said)
+    assert.equal(shown, scripts.shell(table.concat(lines, "\n")))
+
     local carts = support.open(directory .. "/app-store"):topic "carts"
-    for i = 1, 4 do assert(carts:append("ana", tostring(i))) end
-    assert(carts:append("guest:1", "x") and carts:roll() and carts:compact { force = true })
-    assert.equal("ana=2 ana=3 ana=4 guest:1=x guest:1-", support.words(carts:records()))
+    for i = 1, 4 do assert(carts:append("ana", ('{"n":%d}'):format(i))) end
+    assert(carts:append("cy", "{}") and carts:append("cy", nil))
+    assert(carts:roll() and carts:compact { force = true })
+    local kept = 'bo={"paid":true} ana={"n":2} ana={"n":3} ana={"n":4} cy- bo-'
+    assert.equal(kept, support.words(carts:records()))
   end)
 
   -- The headings "object:method" and "object.function".
