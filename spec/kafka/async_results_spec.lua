@@ -78,6 +78,17 @@ describe("the results of append_async", function()
     for offset = 0, begun + finalized - 1 do assert.equal(1, reported[offset]) end
   end)
 
+  it("need no compiler in LuaJIT", function()
+    local loaded = package.loaded["sediment.kafka.append_async"]
+    local compiler = package.loaded.jit
+    finally(function()
+      package.loaded["sediment.kafka.append_async"], package.loaded.jit = loaded, compiler
+    end)
+    package.loaded["sediment.kafka.append_async"] = nil
+    package.loaded.jit = { off = function() end, on = function() error "JIT compiler disabled" end }
+    assert.is_function(require("sediment.kafka.append_async").append_async)
+  end)
+
   it("blame the caller for a usage error in a hot loop", function()
     local topic = real.topic_of({}, PATIENT)
     local is_ok, message = pcall(function()

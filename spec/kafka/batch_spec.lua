@@ -51,6 +51,16 @@ describe("a job with on_batch on a cluster", function()
     assert.same({ 5, 5 }, { offsets[0].offset, offsets[1].offset })
   end)
 
+  it("waits for room in the queue of another producer", function()
+    local settings = { ["queue.buffering.max.messages"] = "2" }
+    local out = real.topic_of({}, { options = settings, timeout_ms = PATIENCE_MS })
+    job = assert(store:job { group = name, topics = { name }, on_batch = function(records)
+      for _, record in ipairs(records) do out:append_async(nil, record.value) end
+    end })
+    finish()
+    assert.equal(10, out:latest())
+  end)
+
   it("reports what was deleted during an outage, after a restart", function()
     start()
     await_outage()
