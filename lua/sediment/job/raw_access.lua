@@ -2,7 +2,8 @@
 -- find nothing. The script gets versions of those that use the proxy's metamethods.
 local raw_access = {}
 
-local next, pairs, rawequal, rawget, rawset = next, pairs, rawequal, rawget, rawset
+-- The program may replace these globals at any time, as lua-compat53 does.
+local globals = _G
 
 ---@param env table the script's globals
 ---@param proxy table with a metamethod `__pairs`
@@ -12,16 +13,16 @@ function raw_access.forward(env, proxy)
 
   rawset(env, "next", function(object, previous)
     if rawequal(object, proxy) then return next_field(proxy, previous) end
-    return next(object, previous)
+    return globals.next(object, previous)
   end)
 
   rawset(env, "rawget", function(object, name)
     if rawequal(object, proxy) then return proxy[name] end
-    return rawget(object, name)
+    return globals.rawget(object, name)
   end)
 
   rawset(env, "rawset", function(object, name, value)
-    if not rawequal(object, proxy) then return rawset(object, name, value) end
+    if not rawequal(object, proxy) then return globals.rawset(object, name, value) end
     proxy[name] = value
     return proxy
   end)
@@ -29,7 +30,7 @@ function raw_access.forward(env, proxy)
   if _VERSION ~= "Lua 5.1" then return end
   rawset(env, "pairs", function(object) -- LuaJIT usually ignores __pairs.
     if rawequal(object, proxy) then return all_fields(proxy) end
-    return pairs(object)
+    return globals.pairs(object)
   end)
 end
 
