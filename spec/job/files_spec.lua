@@ -109,26 +109,60 @@ describe("a script file of store:job", function()
     assert.equal("123", exported())
   end)
 
-  it("repeats no record while the disk is full", function()
-    fill_disk()
-    local count = "on_record = function(r) OUT = (OUT or 0) + 1 out:write(r.value) end"
-    local job = start(write("local out = io.open(PATH, 'a')", count))
-    assert.matches("No space", await_retry(job))
-    assert(job:run(100))
-    assert.same({ 3, 0, "retrying" }, { rawget(_G, "OUT"), committed(), job:stats().state })
-  end)
+  for title, fields in pairs {
+    ["without state"] = "", ["with tables"] = "tables = { n = {} },",
+    ["that commits each record"] = "commit_every = 1,",
+  } do
+    it("has a job " .. title .. " wait for a full disk, and only tick", function()
+      fill_disk()
+      local job = start(write("local out = io.open(PATH, 'w') OUT = { ticks = 0 }", fields .. [[
+        on_record = function(r) table.insert(OUT, r.value) out:write(r.value) end,
+        on_commit = function() OUT.has_called_hook = OUT[1] ~= nil end,
+        tick_ms = 1, on_tick = function() OUT.ticks = OUT.ticks + 1 end]]))
+      local seen = rawget(_G, "OUT")
+      assert.matches("No space", await_retry(job))
+      local records, ticks = table.concat(seen), seen.ticks
+      while seen.ticks < ticks + 3 do assert(job:run(5)) end
+      assert.same({ records, 0 }, { table.concat(seen), committed() })
+      assert.equal("retrying", job:stats().state)
+      assert.is_falsy(seen.has_called_hook)
+      assert.equal(seen, rawget(_G, "OUT"))
+    end)
+  end
+
+  -- The file that the script has open is full, but no longer has that name, so no wait can help.
+  local LOST_FILE = "local out = io.open(PATH, '%s') os.remove(PATH)"
 
   it("stops after a failed flush if a new run would empty its file", function()
     fill_disk()
-    local path = write("local out = io.open(PATH, 'w')", EXPORT)
-    fixture.fails("io", 'would retry if .* mode "a"', path)
+    fixture.fails("io", 'would retry if .* mode "a"', write(LOST_FILE:format "w", EXPORT))
     assert.equal(0, committed())
   end)
 
   it("stops after a failed flush if a new run would start its command again", function()
     fill_disk()
-    local path = write("local out = io.open(PATH, 'a') io.popen('true', 'w'):close()", EXPORT)
+    local path = write(LOST_FILE:format "a" .. " io.popen('true', 'w'):close()", EXPORT)
     fixture.fails("io", 'would retry if .* mode "a"', path)
+  end)
+
+  it("commits no record whose checked write has failed in a hot loop", function()
+    for n = 4, 1000 do assert(input:append(nil, tostring(n))) end
+    fill_disk()
+    local export = [[commit_every = 5000, on_record = function(r)
+      assert(out:write(r.value:sub(4)))
+      assert(out:flush())
+    end]]
+    fixture.fails("script", "No space", write("local out = io.open(PATH, 'a')", export))
+    assert.equal(0, committed())
+  end)
+
+  it("uses the program's present pairs", function()
+    local before = pairs
+    finally(function() rawset(_G, "pairs", before) end)
+    local script = assert(sediment.job_script(write("OUT = io and pairs(_G)", EXPORT)))
+    rawset(_G, "pairs", function(t) if t == _G then return "replaced" end return before(t) end)
+    start(script)
+    assert.equal("replaced", rawget(_G, "OUT"))
   end)
 
   it("continues with a warning after a failure of its own flush", function()

@@ -26,11 +26,12 @@ for title, fields in pairs { ["without state"] = {}, ["with tables"] = { counts 
 
     after_each(fixture.cleanup)
 
-    it("prevents the commit if it fails and its result is dropped", function()
-      fixture.fails("too_large", "append_async failed", script(function(record)
+    it("may be checked by the program's close, with a warning", function()
+      local stats = assert(fixture.drain(script(function(record)
         assert(out:append_async(nil, record.value))
-      end))
-      assert.equal(0, committed())
+      end)))
+      assert.same({ 3, "too_large" }, { committed(), (select(3, other:close())) })
+      assert.matches("the job commits its record", stats.warnings[1])
     end)
 
     it("may be checked after the commit, with a warning", function()
@@ -39,7 +40,7 @@ for title, fields in pairs { ["without state"] = {}, ["with tables"] = { counts 
         table.insert(results, out:append_async(nil, record.value))
       end)))
       assert.same({ 3, "too_large" }, { committed(), (select(3, results[2]:wait())) })
-      assert.matches("its record is committed", stats.warnings[1])
+      assert.matches("the job commits its record", stats.warnings[1])
     end)
 
     for means, append in pairs {

@@ -231,6 +231,7 @@ end
 -- Returns whether the run, or its replay, continues.
 local function advance(run, until_ms, wait_ms)
   allow_slice(run, until_ms)
+  if run.space then schedule.await_space(run) end
   if run.unfinished then
     run:unfinished()
     -- One batch that is sent ends the outage, even if the next one fails.

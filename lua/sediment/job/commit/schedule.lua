@@ -34,6 +34,30 @@ function schedule.note_change(run)
   if run.commit_ms and not run.commit_at then run.commit_at = run.now() + run.commit_ms end
 end
 
+-- ---- a full disk ----
+--
+-- While the script's files cannot be flushed, the run keeps their buffers and waits. It waits
+-- between two steps if it can, because there even a run with an outbox is intact.
+
+local function find_full_disk(run)
+  return run.host.find_full_disk and run.host.find_full_disk()
+end
+
+--- Raises a transient failure while the disk of the script's files is full. Call it between steps.
+---@param run sediment.job.run
+function schedule.require_space(run)
+  local problem = find_full_disk(run)
+  run.space = problem and "awaited" or nil
+  if problem then errors.fail("io", transient.note(problem)) end
+end
+
+-- Within a step, only a run without an outbox or a checkpoint can continue after a failure.
+local function require_space_within_step(run)
+  if not run.storage then schedule.require_space(run) end
+end
+
+-- ---- commits ----
+
 --- Completes the script's output. Appends come first because their callbacks may print.
 ---@param run sediment.job.run
 ---@param is_last? boolean
@@ -41,10 +65,12 @@ function schedule.write_out(run, is_last)
   if run.options.group or is_last then must(run.host.confirm_appends()) end
   if run.output then run.output:deliver() end
   for _, queue in pairs(run.letter_queues) do queue:flush() end
+  require_space_within_step(run)
   must(run.host.flush_output())
 end
 
 local function call_on_commit(run)
+  require_space_within_step(run) -- Each attempt would otherwise call it again.
   local function hook() schedule.call_hook(run, "on_commit", run.script_store) end
   if run.output then run.output:flush(hook) else hook() end
   schedule.note_change(run)
@@ -73,10 +99,16 @@ end
 ---@param run sediment.job.run
 ---@return boolean
 function schedule.commit_if_affordable(run)
+  if find_full_disk(run) then
+    run.space = "lacking"
+    return false
+  end
   if not run.storage or run.storage:may_commit() then return schedule.commit(run) end
   must(run.host.flush_output())
   return false
 end
+
+-- ---- ticks ----
 
 -- A late tick is not made up for.
 local function tick(run)
@@ -88,6 +120,14 @@ local function tick(run)
   end)
   run.unfinished, run.tick_at = nil, run.tick_at + every
   if run.tick_at <= now then run.tick_at = now + every end
+end
+
+--- Begins a step after a commit has found the disk full. Ticks continue, since they may free it.
+---@param run sediment.job.run
+function schedule.await_space(run)
+  run.space = "lacking"
+  if run.tick_at and run.now() >= run.tick_at then tick(run) end
+  schedule.require_space(run)
 end
 
 -- A batch is not sent by the clock while there are records to fill it with.

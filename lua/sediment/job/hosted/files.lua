@@ -9,7 +9,7 @@ local core = require "sediment.core"
 local file_failure = require "sediment.base.file_failure"
 local transient = require "sediment.base.transient"
 
-local io_type, default_output = io.type, io.output
+local io_type, default_output, jit = io.type, io.output, package.loaded.jit
 local EARLIER_WRITE = file_failure.of_write "an earlier write has failed"
 local BUFFER_DROPPED = "a write to a file that the script opened has failed, and has dropped " ..
   'any buffered output of earlier records; check each write, or call file:setvbuf "no"'
@@ -24,6 +24,7 @@ local NO_RETRY = '; the job would retry if the script opened its files in the mo
 ---@field failures integer
 ---@field last_failure? string
 ---@field has_dropped_buffer? boolean outside `on_batch`, since the last flush
+---@field has_hidden_failure? boolean a write has failed while the script may have been compiled
 ---@field has_opened? boolean a file, since the last call of `on_batch` began
 ---@field truncates? boolean it has opened an output that a new run might empty
 
@@ -138,12 +139,19 @@ function Files:library(original)
   return setmetatable({}, { __index = index, __newindex = assign, __pairs = all_fields })
 end
 
--- Outside `on_batch`, a failed write is for the script to check, and it may have handled it.
+-- Outside `on_batch`, a failed write is for the script to check, and it may have handled it. But
+-- code that LuaJIT has compiled repeats a failed write, which succeeds once the buffer is dropped.
 local function take_earlier_failure(opened, file)
   local has_failed, has_buffer = core.take_stream_error(file)
   if not has_failed then return end
   if opened.watched[file] then return note_failure(opened, EARLIER_WRITE) end
-  if opened.is_writable[file] and has_buffer then opened.has_dropped_buffer = true end
+  if not (opened.is_writable[file] and has_buffer) then return end
+  local may_be_compiled = jit and jit.status() and not opened.has_hidden_failure
+  if may_be_compiled then
+    opened.has_hidden_failure = true
+    return note_failure(opened, EARLIER_WRITE)
+  end
+  opened.has_dropped_buffer = true
 end
 
 -- Compiled code repeats a flush that has failed, so its result does not show that.
@@ -168,18 +176,24 @@ function Files:has_failed() return self.opened.failures > self.known_failures en
 ---@return boolean
 function Files:has_failed_write()
   flush_all(self.opened)
-  return self.opened.has_dropped_buffer == true
+  return self.opened.has_dropped_buffer == true or self:has_failed()
 end
 
--- A flush that fails drops the buffer, and only a new run could write that again. So on a full disk
--- the job keeps its buffers and waits. Returns the system's message.
-local function find_full_disk(opened)
+--- Returns a message if the disk has no space for the buffer of a file. A flush would then drop
+--- that buffer, and only a new run could write it again.
+---@return string?
+function Files:find_full_disk()
+  local opened = self.opened
   for file, path in pairs(opened.paths) do
     local is_output = io_type(file) == "file" and opened.is_writable[file]
     local reason = is_output and core.check_stream_space(file, path)
-    if reason then return reason end
+    if reason then return file_failure.of_write(reason) end
   end
 end
+
+--- Whether LuaJIT must no longer compile the script, so that it sees the failures of its writes.
+---@return boolean
+function Files:needs_interpreter() return self.opened.has_hidden_failure == true end
 
 --- Once a flush has failed, it fails until `forget_failures`. A failure is transient, unless a new
 --- run would empty a file that has committed output.
@@ -187,8 +201,6 @@ end
 ---@return true?, string?, string?
 function Files:flush(notify)
   local opened = self.opened
-  local reason = not opened.truncates and find_full_disk(opened)
-  if reason then return transient.fail(file_failure.of_write(reason), "io") end
   flush_all(opened)
   if opened.has_dropped_buffer and notify and not self.has_warned then
     self.has_warned = true

@@ -30,16 +30,15 @@ end
 local function check_appends(host, appends, other_appends)
   function host.confirm_appends()
     if appends then appends:confirm() end
-    if other_appends then other_appends:confirm() end
+    if other_appends then other_appends:check() end
     return true
   end
-  function host.has_failed_append()
-    return appends and appends:has_failed() or other_appends and other_appends:has_failed()
-  end
+  function host.has_failed_append() return appends and appends:has_failed() end
 end
 
 local function watch_files(host, files)
   function host.flush_output() return files:flush(host.notify) end
+  function host.find_full_disk() return files:find_full_disk() end
   function host.has_failed_write() return files:has_failed_write() end
   function host.has_lost_output() return files:has_failed() end
   function host.begin_call() files:begin_call() end

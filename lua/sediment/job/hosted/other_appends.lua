@@ -1,21 +1,16 @@
--- The calls of append_async that a script without `on_batch` has made to other stores than the
--- job's. The job neither waits for those nor calls their callbacks, and the script may check a
--- result after the commit. So a failure prevents a commit only if the script can no longer see it.
-local errors = require "sediment.base.errors"
+-- Warns if a script with `on_record` appends to another store than the job's, and an append_async
+-- to that store fails unnoticed. The job commits all the same: released scripts check such results
+-- later, by `wait` or `close`, and rely on the job neither to wait nor to fail for them.
 local pending = require "sediment.topic.pending"
 
-local FAILED = "append_async failed: "
-local UNCHECKED = "an append_async to another store has failed, and its record is committed; " ..
-  "wait for each result, or use on_batch: "
+local UNCHECKED = "an append_async to another store has failed, and the job commits its record " ..
+  "all the same; wait for each result, or use on_batch: "
 
 ---@class sediment.job.other_appends
 ---@field life table of the job's store
 ---@field is_calling fun(): boolean whether the running code is the script's
 ---@field notify sediment.notify
----@field reports table<table, true> of the stores that the script has appended to
----@field failed table[] pending objects, since the last `confirm`
----@field commits integer the calls of `confirm` that have succeeded
----@field lost? { message: string, code: string } the failure that only a new run can repair
+---@field earlier_failures table<table, integer> by the reports of each store that the script uses
 ---@field has_warned? boolean
 local OtherAppends = {}
 OtherAppends.__index = OtherAppends
@@ -26,8 +21,8 @@ OtherAppends.__index = OtherAppends
 ---@return sediment.job.other_appends
 function OtherAppends.new(life, is_script_running, notify)
   local self = setmetatable({
-    life = life, is_calling = is_script_running, notify = notify, failed = {}, commits = 0,
-    reports = setmetatable({}, { __mode = "k" }),
+    life = life, is_calling = is_script_running, notify = notify,
+    earlier_failures = setmetatable({}, { __mode = "k" }),
   }, OtherAppends)
   pending.set_owner(self, true)
   return self
@@ -35,74 +30,33 @@ end
 
 function OtherAppends:close() pending.set_owner(self, false) end
 
+--- Only the script's first append to a store is of interest, so the others keep their fast path.
 ---@param life table of a store
 ---@return boolean
-function OtherAppends:covers(life) return life ~= self.life end
+function OtherAppends:covers(life)
+  return life ~= self.life and not self.earlier_failures[life.reports]
+end
 
---- Is called with each new pending object of the script.
+--- Is called with the pending object of that append.
 ---@param p table
 function OtherAppends:claim(p)
-  if p.on_done then return end
-  self.reports[p.reports] = true
-  p.owner, p.commits = self, self.commits
-  if p.is_done then self:note_result(p) end
+  local own_failure = p.untold and 1 or 0
+  self.earlier_failures[p.reports] = p.reports.untold - own_failure
 end
 
---- Is called when a claimed append is done.
----@param p table
-function OtherAppends:note_result(p)
-  if not p[1] then table.insert(self.failed, p) end
-end
-
---- No append is repeated, so its arguments are not needed.
-function OtherAppends.note_call() end
-
-local function fetch_results(self)
-  for reports in pairs(self.reports) do
+local function find_failure(self)
+  for reports, earlier in pairs(self.earlier_failures) do
     if reports.open > 0 and not reports.life.closed then reports:pull(0) end
+    if reports.untold > earlier and not reports.life.closed then return reports.failure[1] end
   end
 end
 
--- Returns the failures that neither `wait` nor their store's `close` has reported. Each has its
--- pending object only while the script has it too.
-local function take_unreported(self)
-  local failures = {}
-  for _, p in ipairs(self.failed) do
-    if p.untold and not p.reports.life.closed then
-      local failure = { p, message = p[2], code = p[3], is_committed = p.commits < self.commits }
-      table.insert(failures, setmetatable(failure, { __mode = "v" }))
-    end
-  end
-  self.failed = {}
-  return failures
+--- Call it before a commit.
+function OtherAppends:check()
+  local failure = not self.has_warned and find_failure(self)
+  if not failure then return end
+  self.has_warned = true
+  self.notify(UNCHECKED .. failure, "warning")
 end
-
-local function find_lost(failures)
-  local is_collected = false
-  for _, failure in ipairs(failures) do
-    if not failure.is_committed then
-      if not is_collected then collectgarbage() end
-      is_collected = true
-      if not failure[1] then return failure end
-    end
-  end
-end
-
---- Call it before a commit. Raises if an append has failed whose result the script has dropped.
-function OtherAppends:confirm()
-  fetch_results(self)
-  local failures = take_unreported(self)
-  self.lost = self.lost or find_lost(failures)
-  if self.lost then errors.fail(self.lost.code, FAILED .. self.lost.message) end
-  if failures[1] and not self.has_warned then
-    self.has_warned = true
-    self.notify(UNCHECKED .. failures[1].message, "warning")
-  end
-  self.commits = self.commits + 1
-end
-
---- Whether `confirm` has failed.
----@return boolean
-function OtherAppends:has_failed() return self.lost ~= nil end
 
 return OtherAppends

@@ -56,14 +56,19 @@ local function take_table(given, chunk, read_configs, version)
   return script or usage.reject("job", 1, assert(problem))
 end
 
+local function evaluate(file, files)
+  if files:needs_interpreter() then file:disable_compiler() end
+  return file:evaluate()
+end
+
 local function take_compiled(compiled, read_configs)
   local file, files = compiled.file, Files.new(compiled.path)
-  local given, why = file:evaluate()
+  local given, why = evaluate(file, files)
   if not given then return nil, why, "script" end
   local script = take_table(given, file.chunk, read_configs, file.version)
   script.files = files
   function script.reload()
-    local fresh, problem = file:evaluate()
+    local fresh, problem = evaluate(file, files)
     if not fresh then return nil, problem end
     return new_script(fresh, file.chunk, read_configs, file.version)
   end
