@@ -44,6 +44,10 @@ describe("sediment load", function()
     end
   end
 
+  it("names --null if that has blanked a key", function()
+    refuses("%-%-null also applies to keys", "id,n\nNA,1\n", "--null=NA")
+  end)
+
   it("warns only of real blank lines in a single column without a header", function()
     assert.not_matches("warning", (select(2, load("1\n2\n", "--columns=id"))))
     assert.matches("line 2: skipped 1 row ", (select(2, load("1\n\n2\n", "--columns=id"))))

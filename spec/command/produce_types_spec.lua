@@ -49,6 +49,17 @@ describe("sediment produce", function()
     reports(1, "needs a key", "k\nNA\n", "-kk", "--null=NA")
   end)
 
+  it("names --null if that has blanked a key", function()
+    for _, key in ipairs { "-kk", "-kk,n" } do
+      reports(1, "--null also applies to keys", "k,n\nNA,1\n", key, "--null=NA")
+    end
+    assert.not_matches("%-%-null", (select(2, produce("k,n\n,1\n", "-kk"))))
+  end)
+
+  it("names the plus sign of a number that it rejects", function()
+    reports(1, "plus sign", "k,n\na,+2.0\n", "-kk", "--numbers=n")
+  end)
+
   it("stops at a value that does not fit", function()
     for bad in ('007 0x1F "1,5" "1,200" NaN - . 5. +1 1e999 1.2.3'):gmatch "%S+" do
       local words = reports(1, "line 3: column 'n'", "k,n\na,1\nb," .. bad, "-kk", "--numbers=n")
