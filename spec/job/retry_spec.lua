@@ -320,6 +320,16 @@ describe("a lasting failure", function()
     assert.no_matches("retrying", fixture.log)
   end)
 
+  it("is logged without control characters, but returned as it was raised", function()
+    local text = "\27[2J\r\194\155 \195\169"
+    fill "a"
+    local _, message = fixture.drain { group = "g", topics = { "t" },
+      on_record = function() error(text, 0) end,
+    }
+    assert.matches(text, message, 1, true)
+    assert.matches("\\x1b[2J\\r\\xc2\\x9b \195\169", fixture.log, 1, true)
+  end)
+
   it("includes a record that quotes a transient one", function()
     local free = exhaust.disk()
     local _, message = out:append("k", LARGE)

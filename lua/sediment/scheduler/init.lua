@@ -5,6 +5,7 @@ local lazy = require "sediment.base.lazy"
 local Poller = require "sediment.scheduler.poller"
 local check = require "sediment.base.check"
 local new_pacer = require "sediment.scheduler.pace"
+local printable = require "sediment.base.printable"
 
 local HOSTS = {
   cqueues = lazy.require "sediment.scheduler.cqueues",
@@ -126,6 +127,7 @@ end
 ---@param message string
 ---@param level? sediment.level
 function Scheduler:log(message, level)
+  message = printable(message)
   if level == "info" and self.host.log_info then return self.host.log_info(message) end
   if self.host.log then return self.host.log(message) end
   io.stderr:write(message, "\n")
