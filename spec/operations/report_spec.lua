@@ -1,3 +1,4 @@
+local core = require "sediment.core"
 local disk = require "disk"
 local scripts = require "scripts"
 local support = require "support"
@@ -38,6 +39,19 @@ describe("sediment report", function()
       assert.matches("policy script fails", page_of(path))
       assert.not_matches("SECRET", page_of(path))
     end
+  end)
+
+  -- The report explains every topic, so its time would otherwise be quadratic.
+  it("reads no other topic's state to explain a topic", function()
+    local _, store, topic = support.begin {}
+    assert(store:topic("other.g.state", {}) and store:topic("t.g.state", {}))
+    local peek = spy.on(core, "peek_topic")
+    finally(function() peek:revert() end)
+    assert(topic:explain())
+    local names = {}
+    for _, call in ipairs(peek.calls) do names[call.vals[2]] = true end
+    assert.is_true(names["t.g.state"])
+    assert.is_nil(names["other.g.state"])
   end)
 
   it("shows a queue's figures and problems, but not why a task failed", function()
