@@ -59,6 +59,27 @@ describe("a dry run", function()
     assert.equal(before, shell(digest))
   end)
 
+  it("names a view that an edit drops, until its memo is deleted", function()
+    local view = "{ from = 't', map = function(n) return n end }"
+    commands.write(("return { views = { v = %s, old = %s } }"):format(view, view))
+    support.succeeded(commands.run())
+    assert.not_matches("no longer", expect(0, "view old: 2 rows read"))
+    write "return n"
+    expect(0, "\nview old: no longer in the script")
+    assert(store:delete_topic "old.memo")
+    assert.not_matches("old", expect(0, "view v"))
+  end)
+
+  it("does not name a view that has moved to another job", function()
+    local view = "{ from = 't', map = function(n) return n end }"
+    commands.write(("return { views = { v = %s, moved = %s } }"):format(view, view))
+    support.succeeded(commands.run())
+    commands.write(("return { views = { moved = %s } }"):format(view))
+    support.succeeded(commands.run "--group=other")
+    write "return n"
+    assert.not_matches("view moved", expect(0, "view v"))
+  end)
+
   it("exits with 3 only without a lag", function()
     build("return io.open 'flag' and 0 or n", "--group=other")
     expect(0, "0 changed")

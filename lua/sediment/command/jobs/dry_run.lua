@@ -6,6 +6,7 @@ local declaration = require "sediment.job.view.declaration"
 local ends = require "sediment.job.input.ends"
 local errors = require "sediment.base.errors"
 local job_commit = require "sediment.metadata.job_commit"
+local job_topic = require "sediment.metadata.job_topic"
 local loop = require "sediment.job.loop"
 local memo = require "sediment.job.view.memo"
 local sediment = require "sediment"
@@ -17,6 +18,7 @@ local unicode = require "sediment.base.unicode"
 
 local must, MEMO, EXAMPLES, JSON = errors.must, declaration.MEMO, 3, { format = "json" }
 local STALE = "the views differ from their unchanged script; run it, or else with --from earliest"
+local DROPPED = "view %s: no longer in the script, so its rows would be stale"
 local CUT_TRIES = 1000
 local function nothing() end
 local EMPTY = { get = nothing, range = function() return nothing end }
@@ -99,10 +101,25 @@ local function compare(self, name)
   self.has_problem, self.differs = self.has_problem or counts.new, self.differs or differs
 end
 
+-- The group whose job has last built a view.
+local function builder_of(self, name)
+  local version = stored(self.tables, name .. MEMO):get(memo.VERSION)
+  return version and version:match "^%S+ %S+ (.*)"
+end
+
+-- A job's record also names the views that have since been deleted, or moved to another job.
+local function list_dropped(self, script, group)
+  local record = job_commit.parse_record(job_topic.records(self.store)[group])
+  for _, output in ipairs(check.sorted_keys(job_commit.set_of(record and record.outputs))) do
+    local name = output:match "^(.*)%.memo$"
+    local is_dropped = name and not script.views[name] and builder_of(self, name) == group
+    if is_dropped then table.insert(self.lines, DROPPED:format(name)) end
+  end
+end
+
 local function build_and_compare(self, script, host)
   local store, plan, topics, inputs, since = self.store, script.plan, {}, {}, {}
-  local version = stored(self.tables, plan.order[1] .. MEMO):get(memo.VERSION)
-  local group = version and version:match "^%S+ %S+ (.*)" or script.group
+  local group = builder_of(self, plan.order[1]) or script.group
   local positions = ends.with_commits(store, group, {})
   local job = job_commit.view_status((store:group(group) or {}).offsets or {})
   self.job = job and job.code == plan.code and job or {}
@@ -119,6 +136,7 @@ local function build_and_compare(self, script, host)
   loop.run(script, { store = self.copy, group = script.group, locks = {} }, host)
   stop_on_signal()
   for _, name in ipairs(plan.order) do compare(self, name) end
+  errors.catch(list_dropped, self, script, group) -- An unreadable memo must not change the verdict.
   -- The positions are from before the copy, so this also finds what was written meanwhile.
   local has_lag = self.job.pending or not ends.reached(ends.of(topics), positions)
   if has_lag then self.excuse = "the job had a lag, or its inputs changed meanwhile" end
