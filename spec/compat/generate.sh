@@ -60,7 +60,7 @@ done
 [ ! -e "$checkout/lua/sediment/job/commit/rebuild.lua" ] ||
     generate "edited-$version" write_edited closed
 [ ! -d "$checkout/lua/sediment/job/view" ] || generate "views-$version" write_views closed
-[ ! -e "$checkout/lua/sediment/job/view/edits.lua" ] ||
+! ls "$checkout"/lua/sediment/job/view/edit*.lua > /dev/null 2>&1 ||
     generate "rejected-$version" write_failed_edit closed
 ! grep -qs WAS_MAP "$checkout/lua/sediment/job/view/memo.lua" ||
     generate "tentative-$version" write_tentative_edit closed

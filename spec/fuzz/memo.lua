@@ -7,11 +7,11 @@ local memo = require "sediment.job.view.memo"
 return function(input)
   local out, writes = core.view_writes(), core.view_writes()
   local rules = { part = tostring }
-  local ledger, begin, _, _, _, settle = core.view_ledger(rules, "index", {}, type, out, writes, 99)
+  local ledger, closures = core.view_ledger(rules, "index", {}, type, out, writes, 99, 0)
   writes:set("rid", input)
   ledger:has_entry(nil, "a\0id\0")
-  begin "id"
-  if not settle(false, false, nil) then return end
+  closures.begin "id"
+  if not closures.replace("commit", nil) then return end
   local keys, found = memo.parse_facts(input), {}
   for _, key in ipairs(out:keys()) do found[key] = assert(keys[key]) end
   for _, key in ledger.next_group, ledger, 0 do

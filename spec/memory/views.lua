@@ -6,8 +6,8 @@ if compiler then compiler.off() end -- See history.lua.
 local core = require "sediment.core"
 
 local watched -- calls a function, whose allocations can fail
-local function watch(f, ...)
-  if f then return function(...) return watched(f, ...) end, watch(...) end
+local function watch(f)
+  return function(...) return watched(f, ...) end
 end
 
 for _, class in ipairs { "ledger", "writes" } do
@@ -15,8 +15,11 @@ for _, class in ipairs { "ledger", "writes" } do
   for name, method in pairs(methods) do methods[name] = watch(method) end
 end
 local new_ledger = watch(core.view_ledger)
-local function watch_closures(ledger, ...) return ledger, watch(...) end
-function core.view_ledger(...) return watch_closures(new_ledger(...)) end
+function core.view_ledger(...)
+  local ledger, closures = new_ledger(...)
+  for name, closure in pairs(closures) do closures[name] = watch(closure) end
+  return ledger, closures
+end
 for _, name in ipairs { "view_writes", "view_read", "view_scan" } do
   core[name] = watch(core[name])
 end

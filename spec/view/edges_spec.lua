@@ -1,9 +1,9 @@
 -- view:first and view:last, on an index of the script and on an input with tuples.
 local Output = require "sediment.job.output"
-local Source = require "sediment.job.view.source"
+local Input = require "sediment.job.view.input"
 local fixture = require "view.fixture"
 
-local transact, read, on_call = Output.transact, Source.read, nil
+local transact, read, on_call = Output.transact, Input.read, nil
 
 local function ends_of(name)
   return { from = "groups", with = { name }, map = function(_, view)
@@ -28,7 +28,7 @@ describe("the ends of an index", function()
     assert(job:wait())
   end)
   after_each(function()
-    Output.transact, Source.read, on_call = transact, read, nil
+    Output.transact, Input.read, on_call = transact, read, nil
     assert(job:close())
     fixture.cleanup()
   end)
@@ -60,7 +60,7 @@ describe("the ends of an index", function()
     for n = 1, 2000 do assert(input:put({ "a", n }, n)) end
     assert(job:wait())
     local reads = 0
-    function Source.read(...)
+    function Input.read(...)
       reads = reads + 1
       return read(...)
     end

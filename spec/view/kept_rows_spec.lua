@@ -1,4 +1,4 @@
--- The invariants of job/view/rebuild.lua, one kind of edit at a time.
+-- The invariants of job/view/README.md, one kind of edit at a time.
 local fixture = require "view.fixture"
 local support = require "support"
 

@@ -132,19 +132,20 @@ static int view_read(lua_State *L) {
   return 1;
 }
 
-/* core.view_scan(source, prefix, start, is_inclusive, list, other source or nil)
+/* core.view_scan(source, prefix, the key to start after or nil, list, other source or nil)
 **   -> the list's length, the last key unless the range has ended | false as above
 ** It lists the rest of some keys, each with its value, or with false if that has a deadline. It
 ** omits those whose rest is a lasting key of the other source. */
 static int view_scan(lua_State *L) {
-  enum { KEYS = 100, BYTES = 64 << 10, LIST = 5 };
-  sdml_bytes prefix = sdml_check_bytes(L, 2), start = sdml_check_bytes(L, 3);
-  sdml_map *m = sdml_object_at(L, 1, SDML_MAP), *other = sdml_object_at(L, 6, SDML_MAP);
+  enum { KEYS = 100, BYTES = 64 << 10, LIST = 4 };
+  bool is_first_page = lua_isnil(L, 3);
+  sdml_bytes prefix = sdml_check_bytes(L, 2), start = sdml_check_bytes(L, is_first_page ? 2 : 3);
+  sdml_map *m = sdml_object_at(L, 1, SDML_MAP), *other = sdml_object_at(L, 5, SDML_MAP);
   luaL_checktype(L, LIST, LUA_TTABLE);
   sdm_table_file *known = sdml_map_readable(other, true), *f = sdml_map_readable(m, true);
   if (!f) return sdml_false(L);
   sdm_table_seek seek = {{(const uint8_t *)start.data, start.size}, .wanted = 0};
-  seek.flags = lua_toboolean(L, 4) ? SDM_SEEK_INCLUSIVE : 0;
+  seek.flags = is_first_page ? SDM_SEEK_INCLUSIVE : 0;
   sdm_table_cursor cursor = {0};
   sdm_table_entry e, found;
   sdm_table_file *outer = sdml_map_pin(m, f);
@@ -198,12 +199,17 @@ static int writes_suffixes(lua_State *L) {
   return 1;
 }
 
-/* writes:count([all]) -> those that are not dropped, and how many of them add and remove a key.
-** With `all`, it only returns the number of all writes, in constant time. */
+/* writes:count_all() -> their number, with the dropped ones, in constant time */
+static int writes_count_all(lua_State *L) {
+  sdml_pushint(L, self(L)->changes.count);
+  return 1;
+}
+
+/* writes:count() -> those that are not dropped, and how many of them add and remove a key */
 static int writes_count(lua_State *L) {
   const sdml_items *t = &self(L)->changes;
-  uint32_t count = t->count, checked = lua_toboolean(L, 2) ? 0 : count, added = 0, removed = 0;
-  for (uint32_t n = 0; n < checked; n++) {
+  uint32_t count = t->count, added = 0, removed = 0;
+  for (uint32_t n = 0; n < t->count; n++) {
     count -= t->list[n].is_dropped;
     added += t->list[n].has_value > t->list[n].had_value;
     removed += t->list[n].has_value < t->list[n].had_value;
@@ -290,6 +296,7 @@ void sdml_add_writes(lua_State *L) {
   static const luaL_Reg methods[] = {{"set", writes_set},
                                      {"suffixes", writes_suffixes},
                                      {"count", writes_count},
+                                     {"count_all", writes_count_all},
                                      {"compare", writes_compare},
                                      {"send", writes_send},
                                      {"clear", writes_clear},

@@ -247,7 +247,7 @@ local function advance(run, until_ms, wait_ms)
   local has_work = has_read
   if run.views then
     allow_slice(run, until_ms)
-    has_work = run.views:work(has_read)
+    has_work = run.views:end_step { has_read = has_read }
   end
   if is_commit_due(run, has_read) then schedule.commit_if_affordable(run) end
   schedule.keep_time(run)

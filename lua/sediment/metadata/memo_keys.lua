@@ -5,6 +5,7 @@ return {
 
   ROW = "r", -- and its key: its facts
   GROUP = "g", -- and its key: its totals
+  DEPENDENTS = "d", -- and an input, its key and a row's key: that row has looked the key up
   FAILED = "failed/", -- and "row/" or "group/", and the key: the message
   BLAMED = "failed/edit/", -- the same, for the failures that make an edit fail
   NEW_FAILURE = "n", -- present if something has begun to fail since an edit

@@ -1,90 +1,139 @@
--- The amounts of `sum`, which the memo holds as integers of their last decimal place.
+-- Converts the amounts of `sum`. The memo holds each as an integer number of *units*, which are its
+-- last decimal place: with `decimals = 2`, the amount 12.5 has 1250 units.
 local check = require "sediment.base.check"
 
 local amounts = {}
 
 local abs, floor = math.abs, math.floor
 
-local EXACT, BASE, DIGITS_MAX, NAME_BYTES = 2 ^ 53, 2 ^ 32, 15, 64
+local EXACT = 2 ^ 53
+local BASE = 2 ^ 32
+local DIGITS_MAX = 15
+local NAME_BYTES_MAX = 64
+local THOUSANDS = "^[+-]?[1-9]%d?%d?%.%d%d%d$" -- In "1.500", the point may separate thousands.
+
 local BAD_INTEGER = "emit: an integer below 2^53 expected as the amount, got %s"
 local BAD_DECIMAL = "emit: at most %d digits and %d decimals expected as the amount, got %s"
 local BAD_NAME = "emit: an identifier of up to 64 bytes expected as the name of an amount, got %s"
-local THOUSANDS = "^[+-]?[1-9]%d?%d?%.%d%d%d$"
 
+-- ---- from an amount to units ----
+
+local function may_have_thousands(text, decimals)
+  return decimals < 3 and text:find(THOUSANDS) ~= nil
+end
+
+local function parse_exponent(text)
+  if text == "" then return 0 end
+  return tonumber(text:match "^[eE]([+-]?%d%d?)$" or "")
+end
+
+-- Moves the decimal point within the digits, so that no float is involved. Returns nil unless the
+-- text is a whole number of units.
 local function units_of_text(text, decimals)
   local sign, whole, fraction, rest = text:match "^([+-]?)(%d*)%.?(%d*)(.*)"
-  local power = rest == "" and 0 or tonumber(rest:match "^[eE]([+-]?%d%d?)$" or "")
-  if not power or #whole + #fraction == 0 then return nil end
-  if decimals < 3 and text:find(THOUSANDS) then return nil end
-  local digits, length = whole .. fraction, math.max(#whole + power + decimals, 0)
-  if digits:find("[1-9]", length + 1) then return nil end
-  return tonumber(sign .. "0" .. digits:sub(1, length) .. ("0"):rep(length - #digits))
+  local digits, exponent = whole .. fraction, parse_exponent(rest)
+  if not exponent or digits == "" or may_have_thousands(text, decimals) then return nil end
+
+  local unit_digits = math.max(#whole + exponent + decimals, 0)
+  local has_smaller_digit = digits:find("[1-9]", unit_digits + 1)
+  if has_smaller_digit then return nil end
+  local padding = ("0"):rep(unit_digits - #digits)
+  return tonumber(sign .. "0" .. digits:sub(1, unit_digits) .. padding)
 end
 
--- Only the error of floats is rounded away. That of a product is relative. That of a difference is
--- not, but it leaves many digits, unlike a small amount such as 1e-7.
-local function units_of_number(n, decimals)
-  local scaled = n * 10 ^ decimals
+-- Rounds to the nearest unit only if the distance looks like the error of float arithmetic.
+local function units_of_number(number, decimals)
+  local scaled = number * 10 ^ decimals
   local units = scaled % 1 == 0 and scaled or floor(scaled + 0.5)
   local distance = abs(scaled - units)
+
+  -- The error of a product is relative to its size, as in 1.1 * 3 = 3.3000000000000003.
   if distance <= math.min(abs(scaled) * 1e-15, 0.125) then return units end
-  if decimals > 0 and distance <= 1e-4 and tonumber(("%.11g"):format(n)) ~= n then return units end
+
+  -- That of a difference can be larger, as in 1000.1 - 1000 = 0.10000000000002274. It leaves many
+  -- digits, unlike a real amount that is just too small, such as 1e-7.
+  if decimals == 0 or distance > 1e-4 then return nil end
+  local has_many_digits = tonumber(("%.11g"):format(number)) ~= number
+  return has_many_digits and units or nil
 end
 
-local function remedy(given, decimals)
-  local text = type(given) == "string" and given or ""
+local function advice_for(amount, decimals)
+  local text = type(amount) == "string" and amount or ""
   if text:find "%d,%d" then return "; load it with --numbers and --decimal-mark" end
-  if decimals < 3 and text:find(THOUSANDS) then return "; if not thousands, set decimals = 3" end
-  return decimals == 0 and (tonumber(given) or 0) % 1 > 0 and "; set decimals" or ""
+  if may_have_thousands(text, decimals) then return "; if not thousands, set decimals = 3" end
+  local has_fraction = (tonumber(amount) or 0) % 1 > 0
+  if decimals == 0 and has_fraction then return "; set decimals" end
+  return ""
 end
 
-local function to_units(given, decimals)
-  local units = type(given) == "number" and units_of_number(given, decimals)
-    or type(given) == "string" and units_of_text(given, decimals)
-  local limit = decimals > 0 and 10 ^ DIGITS_MAX or EXACT
-  if units and units < limit and units > -limit then return units end
-  local shown = type(given) == "number" and ("%.17g"):format(given) or check.shown(given)
-  shown = shown .. remedy(given, decimals)
+local function reject(amount, decimals)
+  local shown = type(amount) == "number" and ("%.17g"):format(amount) or check.shown(amount)
+  shown = shown .. advice_for(amount, decimals)
   if decimals == 0 then error(BAD_INTEGER:format(shown), 0) end
   error(BAD_DECIMAL:format(DIGITS_MAX - decimals, decimals, shown), 0)
 end
 
-local function words_of(view, given, name)
-  if given == "" or type(given) == "userdata" then return "" end
-  if name or type(given) ~= "table" then
-    local units = to_units(given, view.decimals)
-    if view.decimals == 0 and not name then return ("%d "):format(units) end
-    return ("%d/%d%s "):format(units, view.decimals, name or "")
-  end
+local function to_units(amount, decimals)
+  local units
+  if type(amount) == "number" then units = units_of_number(amount, decimals) end
+  if type(amount) == "string" then units = units_of_text(amount, decimals) end
+  local limit = decimals > 0 and 10 ^ DIGITS_MAX or EXACT
+  if units and -limit < units and units < limit then return units end
+  return reject(amount, decimals)
+end
+
+-- ---- from units to the words of facts ----
+
+-- A null or an empty text is no amount.
+local function is_missing(amount) return amount == "" or type(amount) == "userdata" end
+
+-- Returns "UNITS ", or "UNITS/DECIMALSNAME " if the amount has decimals or a name.
+local function word_of(amount, decimals, name)
+  if is_missing(amount) then return "" end
+  local units = to_units(amount, decimals)
+  if decimals == 0 and name == "" then return ("%d "):format(units) end
+  return ("%d/%d%s "):format(units, decimals, name)
+end
+
+local function is_name(name)
+  return type(name) == "string" and #name <= NAME_BYTES_MAX and name:find "^[%a_][%w_]*$" ~= nil
+end
+
+--- Returns a word for each amount in the last argument of `emit`, each followed by a space.
+---@param given any an amount, or a table of amounts by name
+---@param decimals integer
+---@return string
+function amounts.to_words(given, decimals)
+  if type(given) ~= "table" then return word_of(given, decimals, "") end
   local words = {}
-  for key, amount in pairs(given) do
-    local is_name = type(key) == "string" and #key <= NAME_BYTES and key:find "^[%a_][%w_]*$"
-    if not is_name then error(BAD_NAME:format(check.shown(key)), 0) end
-    words[#words + 1] = words_of(view, amount, key)
+  for name, amount in pairs(given) do
+    if not is_name(name) then error(BAD_NAME:format(check.shown(name)), 0) end
+    table.insert(words, word_of(amount, decimals, name))
   end
   table.sort(words)
   return table.concat(words)
 end
 
---- Returns the words of the facts for the last argument of `emit`, each followed by a space.
----@type fun(view: sediment.view, given: any): string
-function amounts.words(view, given)
-  local words = words_of(view, given)
-  view.has_used_new_form = view.has_used_new_form or words:find "/" ~= nil
-  return words
-end
+-- ---- from units to JSON ----
 
---- Returns high * 2^32 + low, divided by 10^decimals. Long division keeps all digits.
----@type fun(high: number, low: number, decimals: integer): string
-function amounts.text(high, low, decimals)
-  if high < 0 then return "-" .. amounts.text(-high - 1, BASE - low, decimals) end
+--- Returns the decimal text of high * 2^32 + low units. That sum may not fit a float, so its digits
+--- come from a long division by 10.
+---@param high number
+---@param low number
+---@param decimals integer
+---@return string
+function amounts.to_text(high, low, decimals)
+  if high < 0 then return "-" .. amounts.to_text(-high - 1, BASE - low, decimals) end
   local digits = ""
   while high > 0 or low > 0 or #digits <= decimals do
     low = high % 10 * BASE + low
     digits = ("%d"):format(low % 10) .. digits
     high, low = floor(high / 10), floor(low / 10)
   end
-  return digits:sub(1, -decimals - 1) .. ("." .. digits:sub(-decimals)):gsub("%.?0*$", "", 1)
+  local whole = digits:sub(1, -decimals - 1)
+  local fraction = digits:sub(-decimals):gsub("0+$", "")
+  if fraction == "" then return whole end
+  return whole .. "." .. fraction
 end
 
 return amounts

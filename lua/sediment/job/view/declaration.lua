@@ -1,4 +1,5 @@
--- The field `views` of a script: its checks, and the plan that follows from it.
+-- Checks the field `views` of a script, and derives the *plan*: the order in which the views are
+-- computed, and the digest by which an edit is noticed.
 local check = require "sediment.base.check"
 local core = require "sediment.core"
 local memo_keys = require "sediment.metadata.memo_keys"
@@ -9,93 +10,124 @@ local declaration = {
     "and run the script there",
 }
 
-local BESIDE = { views = true, group = true, format = true, schema = true }
+local SCRIPT_FIELDS = { views = true, group = true, format = true, schema = true }
 local KINDS = { "map", "index", "sum", "collect" }
-local FIELDS = { from = "string", with = "table", reduce = "function", decimals = "number" }
-for _, kind in ipairs(KINDS) do FIELDS[kind] = "function" end
+local FIELD_TYPES = { from = "string", with = "table", reduce = "function", decimals = "number" }
+for _, kind in ipairs(KINDS) do FIELD_TYPES[kind] = "function" end
 
 ---@class sediment.view.plan
 ---@field order string[] the views, each after those that it reads
 ---@field depth integer the length of the longest chain of views
 ---@field code string a digest of all that is known of the script
----@field text_code string its first part, which is all that release 0.7.0 computes
----@field modules? string the rest
----@field is_known boolean an edit of the script changes that digest
+---@field text_code string its first part, without the modules; release 0.7.0 computes only this
+---@field modules? string its second part
+---@field is_known boolean the script has a file or a `schema`, so that an edit changes `code`
 
 --- Returns nil unless the view has exactly one kind.
----@param given table
+---@param declared table the view's entry in the script
 ---@return string?
-function declaration.kind(given)
-  local found = {}
-  for _, kind in ipairs(KINDS) do found[#found + 1] = given[kind] and kind or nil end
-  return #found == 1 and found[1] or nil
+function declaration.kind(declared)
+  local found
+  for _, kind in ipairs(KINDS) do
+    if declared[kind] and found then return nil end
+    if declared[kind] then found = kind end
+  end
+  return found
 end
 
----@param given table
----@return string[] names of `from` and `with`
-function declaration.inputs(given)
-  return table.move(given.with or {}, 1, #(given.with or {}), 2, { given.from })
+--- Returns the name in `from`, followed by those in `with`.
+---@param declared table
+---@return string[]
+function declaration.inputs(declared)
+  local names = { declared.from }
+  for _, name in ipairs(declared.with or {}) do table.insert(names, name) end
+  return names
 end
 
---- Tells a script with views from a file that defines a topic of that name.
+--- Whether a file has returned a script with views. It may instead define a topic named "views".
 ---@param returned table
 ---@return boolean
 function declaration.is_in(returned)
-  for _, given in pairs(type(returned.views) == "table" and returned.views or {}) do
-    if type(given) == "table" and (given.from or declaration.kind(given)) then return true end
+  if type(returned.views) ~= "table" then return false end
+  for _, declared in pairs(returned.views) do
+    local is_view = type(declared) == "table" and (declared.from or declaration.kind(declared))
+    if is_view then return true end
   end
   return false
 end
 
 -- ---- checks ----
+--
+-- Each of these returns a message, or nil if all is well.
 
-local function field_problem(given)
-  for name, value in pairs(given) do
-    if not FIELDS[name] then return check.unknown_option(name, FIELDS) end
-    if type(value) ~= FIELDS[name] then
-      return ("%s: %s expected, got %s"):format(name, FIELDS[name], check.shown(value))
-    end
-  end
+local function is_list_of_strings(list)
   local count = 0
-  for _ in pairs(given.with or {}) do
+  for _ in pairs(list) do
     count = count + 1
-    if type(given.with[count]) ~= "string" then return "with: a list of names expected" end
+    if type(list[count]) ~= "string" then return false end
   end
-  if given.reduce and not given.collect then return "reduce needs collect" end
-  local places = given.decimals
-  if places and not (given.sum and places % 1 == 0 and places >= 1 and places <= 12) then
-    return "decimals needs sum, and an integer from 1 to 12"
-  end
-  if given.from and declaration.kind(given) then return nil end
-  return "from, and one of map, index, sum and collect expected"
+  return true
 end
 
+local function type_problem(declared)
+  for name, value in pairs(declared) do
+    local expected = FIELD_TYPES[name]
+    if not expected then return check.unknown_option(name, FIELD_TYPES) end
+    if type(value) ~= expected then
+      return ("%s: %s expected, got %s"):format(name, expected, check.shown(value))
+    end
+  end
+  if not is_list_of_strings(declared.with or {}) then return "with: a list of names expected" end
+end
+
+local function combination_problem(declared)
+  if declared.reduce and not declared.collect then return "reduce needs collect" end
+  local decimals = declared.decimals
+  if decimals then
+    local is_in_range = decimals % 1 == 0 and decimals >= 1 and decimals <= 12
+    if not (declared.sum and is_in_range) then
+      return "decimals needs sum, and an integer from 1 to 12"
+    end
+  end
+  if not (declared.from and declaration.kind(declared)) then
+    return "from, and one of map, index, sum and collect expected"
+  end
+end
+
+-- For the name of a view or of an input. That of a view must leave room for the memo's suffix.
 local function name_problem(views, name)
-  local is_legal, why = core.check_topic_name(views[name] and name .. declaration.MEMO or name)
-  if is_legal then is_legal, why = core.check_topic_name(name) end
-  if not is_legal then return why end
-  if name:find "^__consumer_offsets$" or name:find "^__sediment" then
+  local longest_name = views[name] and name .. declaration.MEMO or name
+  for _, topic_name in ipairs { longest_name, name } do
+    local is_legal, why = core.check_topic_name(topic_name)
+    if not is_legal then return why end
+  end
+  if name == "__consumer_offsets" or name:find "^__sediment" then
     return ("the name '%s' is reserved for internal use"):format(name)
   end
-  if views[name:match "^(.*)%.memo$"] then return ("'%s' is the memo of a view"):format(name) end
+  local memo_owner = name:match "^(.*)%.memo$"
+  if views[memo_owner] then return ("'%s' is the memo of a view"):format(name) end
 end
 
 local function view_problem(views, name)
-  local problem = name_problem(views, name) or field_problem(views[name])
+  local declared = views[name]
+  local problem = name_problem(views, name) or type_problem(declared)
+    or combination_problem(declared)
   if problem then return problem end
-  for _, input in ipairs(declaration.inputs(views[name])) do
-    problem = problem or name_problem(views, input)
+  for _, input in ipairs(declaration.inputs(declared)) do
+    problem = name_problem(views, input)
+    if problem then return problem end
   end
-  return problem
 end
 
 local function script_problem(script)
   for name in pairs(script) do
-    if not BESIDE[name] then return ("the script cannot also have '%s'"):format(tostring(name)) end
+    if not SCRIPT_FIELDS[name] then
+      return ("the script cannot also have '%s'"):format(tostring(name))
+    end
   end
   if not next(script.views) then return "NAME = { from = ... } expected" end
-  for name, given in pairs(script.views) do
-    local is_entry = type(name) == "string" and type(given) == "table"
+  for name, declared in pairs(script.views) do
+    local is_entry = type(name) == "string" and type(declared) == "table"
     if not is_entry then return "NAME = { from = ... } expected for each" end
     local problem = view_problem(script.views, name)
     if problem then return name .. ": " .. problem end
@@ -104,50 +136,79 @@ end
 
 -- ---- the plan ----
 
--- Appends a view to `order` after those that it reads. Returns the length of that chain.
-local function visit(views, name, order, depths)
+-- The depth of a view is the length of the longest chain of views that ends in it. A view has this
+-- depth while its inputs are being sorted, so only a cycle can get it as a result.
+local CYCLE = math.huge
+
+-- Appends a view to `order`, after the views that it reads. Returns its depth.
+local function sort_view(views, name, order, depths)
   if depths[name] then return depths[name] end
-  depths[name] = views[name] and math.huge or 0 -- Only a cycle finds that of a view.
-  if not views[name] then return 0 end
+  if not views[name] then
+    depths[name] = 0
+    return 0
+  end
+  depths[name] = CYCLE
   local depth = 1
   for _, input in ipairs(declaration.inputs(views[name])) do
-    depth = math.max(depth, 1 + visit(views, input, order, depths))
+    depth = math.max(depth, 1 + sort_view(views, input, order, depths))
   end
-  order[#order + 1], depths[name] = name, depth
+  depths[name] = depth
+  table.insert(order, name)
   return depth
 end
 
-local function digest(script, order, version)
-  local parts = { { value = version }, { value = tostring(script.schema) } }
+local function digest_of(script, order, text_version)
+  local parts = { { value = text_version }, { value = tostring(script.schema) } }
   for _, name in ipairs(order) do
-    local given = script.views[name]
-    local inputs = table.concat(declaration.inputs(given), " ")
-    if given.decimals then inputs = ("%s /%d"):format(inputs, given.decimals) end
-    parts[#parts + 1] = { key = name, value = declaration.kind(given) .. " " .. inputs }
+    local declared = script.views[name]
+    local inputs = table.concat(declaration.inputs(declared), " ")
+    local text = declaration.kind(declared) .. " " .. inputs
+    if declared.decimals then text = ("%s /%d"):format(text, declared.decimals) end
+    table.insert(parts, { key = name, value = text })
   end
   return core.digest("", parts)
 end
 
---- Sets the fields that `views` implies.
+-- A version is "TEXT" or "TEXT+MODULES".
+local function new_plan(script, order, depth, version)
+  local text_code = digest_of(script, order, version and version:match "^[^+]*")
+  local modules = version and version:match "%+(.+)"
+  return {
+    order = order,
+    depth = depth,
+    text_code = text_code,
+    modules = modules,
+    code = text_code .. (modules or ""),
+    is_known = (version or script.schema) ~= nil,
+  }
+end
+
+-- To the rest of job/, the script is one with tables that reads its inputs and its own views.
+local function set_implied_fields(script, plan, topic_names)
+  script.from = topic_names
+  script.on_record = error -- It is never called, because records.lua takes the records.
+  script.exactly_once = true
+  script.checkpoint = false
+  script.schema = script.schema or plan.code
+end
+
+--- Checks a script's `views`, if it has any, and sets the fields that they imply.
 ---@param script table
----@param version? string identifies the text and the arguments of its file
+---@param version? string identifies the text, the arguments and the modules of its file
 ---@return string? problem
 ---@return sediment.view.plan?
 function declaration.complete(script, version)
   if type(script.views) ~= "table" then return nil end
   local problem = script_problem(script)
   if problem then return "views: " .. problem end
+
   local order, depths, depth = {}, {}, 0
   for _, name in ipairs(check.sorted_keys(script.views)) do
-    depth = math.max(depth, visit(script.views, name, order, depths))
-    if depth == math.huge then return ("views: %s: from and with lead to a cycle"):format(name) end
+    depth = math.max(depth, sort_view(script.views, name, order, depths))
+    if depth == CYCLE then return ("views: %s: from and with lead to a cycle"):format(name) end
   end
-  local plan = { order = order, depth = depth, is_known = (version or script.schema) ~= nil }
-  plan.text_code = digest(script, order, version and version:match "^[^+]*")
-  plan.modules = version and version:match "%+(.+)"
-  plan.code = plan.text_code .. (plan.modules or "")
-  script.from, script.on_record = check.sorted_keys(depths), error -- job/view takes the records.
-  script.exactly_once, script.checkpoint, script.schema = true, false, script.schema or plan.code
+  local plan = new_plan(script, order, depth, version)
+  set_implied_fields(script, plan, check.sorted_keys(depths))
   return nil, plan
 end
 

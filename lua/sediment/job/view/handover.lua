@@ -1,38 +1,56 @@
--- A hosted job keeps running after a failed edit, but yields its group to a run of the command that
--- may end the failure. That run asks for the group by holding a lock until it ends.
+-- Lets `sediment run` take over a group from a program whose edit has failed.
+--
+-- A job of store:job keeps running after a failed edit, and so keeps its group. A run of the
+-- command may be able to end the failure. It asks for the group by holding a lock until it ends,
+-- and the program's job yields when it finds that lock taken.
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
 local job_commit = require "sediment.metadata.job_commit"
 
 local handover = {}
 
-local PATIENCE_MS, POLL_MS = 10000, 50
+local TIMEOUT_MS = 10000
+local POLL_MS = 50
 
-local function try_lock(options)
-  return errors.unless("busy", core.checkpoint_open, options.store, "\0yield " .. options.group)
+-- Returns nil if another process, or another job, holds the lock.
+local function try_lock(store, name)
+  return errors.unless("busy", core.checkpoint_open, store, name)
 end
 
+local function try_request_lock(options)
+  return try_lock(options.store, "\0yield " .. options.group)
+end
+
+--- For the program's job. Whether a run of the command is asking for the group.
 ---@param options sediment.job.options
 ---@return boolean
 function handover.is_requested(options)
-  local lock = try_lock(options)
-  if lock then lock:close() end
-  return not lock
+  local lock = try_request_lock(options)
+  if not lock then return true end
+  lock:close()
+  return false
 end
 
---- Returns once the group is free, or will not be yielded. `runner.unlock` ends the request.
+-- The same script would only fail again, unless it repairs the views.
+local function may_end_failure(script, options)
+  local group = errors.unless("not_found", options.store.group, options.store, options.group)
+  local status = group and job_commit.view_status(group.offsets)
+  local has_failed_edit = status and status.rejected
+  if not has_failed_edit then return false end
+  return assert(status).code ~= script.plan.code or options.from == "earliest"
+end
+
+--- For the command. Returns once it has the group's lock, or once it is clear that it will not get
+--- it. `runner.unlock` ends the request.
 ---@param script table
 ---@param options sediment.job.options
 ---@param host sediment.job.host
 function handover.request(script, options, host)
-  local store, locks, until_ms = options.store, options.locks, core.monotonic_ms() + PATIENCE_MS
-  while core.monotonic_ms() < until_ms and not host.should_stop() do
-    local group = errors.unless("not_found", store.group, store, options.group)
-    local status = group and job_commit.view_status(group.offsets)
-    if not (status and status.rejected) then return end
-    if status.code == script.plan.code and options.from ~= "earliest" then return end
-    locks.request = locks.request or try_lock(options)
-    locks.file = locks.file or errors.unless("busy", core.checkpoint_open, store, options.group)
+  local locks, deadline_ms = options.locks, core.monotonic_ms() + TIMEOUT_MS
+  while core.monotonic_ms() < deadline_ms and not host.should_stop() do
+    if not may_end_failure(script, options) then return end
+    locks.request = locks.request or try_request_lock(options)
+    locks.file = locks.file or try_lock(options.store, options.group)
     if locks.file then return end
     core.sleep_ms(POLL_MS)
   end

@@ -1,72 +1,118 @@
--- `--from earliest` accepts failures, so it first checks that they would empty no view. A script
--- that needs its host, such as one that calls `ngx`, fails on every row in the command.
+-- Checks that a repair would not empty a view.
+--
+-- A repair, which `--from earliest` asks for, accepts failing rows and removes their results. But a
+-- script that needs its host, such as one that calls `ngx`, fails on every row in the command. So
+-- the job first tries the rows, without writing, until one of them has a result.
+local budget = require "sediment.job.view.budget"
 local errors = require "sediment.base.errors"
-local groups = require "sediment.job.view.groups"
+local failures = require "sediment.job.view.failures"
+local group_value = require "sediment.job.view.group_value"
 local memo = require "sediment.job.view.memo"
-local start = require "sediment.job.view.start"
+local versions = require "sediment.job.view.versions"
 
 local repair = {}
 
 local WOULD_EMPTY = "%s\n  in view %s\n  no row has a result, so this start would empty " ..
   "a view; nothing was changed"
 
--- Returns a failure if all rows fail, or if one newly fails and none has a result.
-local function total_failure(view, trial)
-  local call, is_tried = view.call, trial.groups
-  for id in view.source.real:range { after = trial.after } do
-    call.run(id, view.source:read(id))
-    local facts, has_keys = view.ledger:results()
-    if has_keys then return nil end
-    for key in pairs(memo.result_keys(facts)) do
-      if not view.reduce then return nil end
-      local _, _, values = view.ledger:results(memo.members(key))
-      is_tried[key] = is_tried[key] or groups.try_reduce(view, key, values)
-      if not is_tried[key] then return nil end
-      trial.new = trial.new or is_tried[key]
-    end
-    if not view.memo:get(memo.FAILED .. "row/" .. id) then trial.new = trial.new or call.failure end
-    trial.of_all, trial.after = trial.of_all ~= false and call.failure or false, id
-    start.pause_if_due(view.job)
+--- The progress of trying one view's rows, which can take several runs.
+---@class sediment.view.trial
+---@field after? string the last row that was tried
+---@field group_failures table<string, string> by the key of each group that `reduce` fails on
+---@field new_failure? string the first one that the memo does not list
+---@field last_failure? string
+---@field has_success boolean the function has returned for some row, although without a result
+
+-- Tries `reduce` on each group of the last call. Returns "result" if the view would have one.
+local function try_groups(view, trial, facts)
+  for key in pairs(memo.result_keys(facts)) do
+    if not view.reduce then return "result" end
+    local _, _, values = view.ledger:results(memo.members(key))
+    local failure = trial.group_failures[key] or group_value.try_reduce(view, key, values)
+    if not failure then return "result" end
+    trial.group_failures[key] = failure
+    trial.new_failure = trial.new_failure or failure
   end
-  return trial.new or trial.of_all
+  return "none"
 end
 
-local function has_rows_at_stake(view)
-  local source = view.job.sources[view.name]
-  for _, reader in ipairs(source and source.readers or {}) do
-    if has_rows_at_stake(reader) then return true end
+---@return "result"|"none"
+local function try_row(view, trial, id)
+  view.call:run(id, view.from:read(id))
+  local facts, has_entry = view.ledger:results()
+  if has_entry or try_groups(view, trial, facts) == "result" then return "result" end
+
+  local failure = view.call.failure
+  if failure then
+    local is_new = not failures.is_bad_data(view, failures.of_row(id))
+    if is_new then trial.new_failure = trial.new_failure or failure end
+    trial.last_failure = failure
+  else
+    trial.has_success = true
   end
-  return view.out.real:ceiling "" ~= nil
+  return "none"
 end
 
--- Whether the views that it reads have results of this script, so that its failures prove anything.
-local function has_present_inputs(view)
-  for _, input in ipairs(view.upstream) do
-    local was_visited = not input.phases or input.kind == "map" and input.blamed > 0
-    local is_present = was_visited and input.memo:get(memo.VERSION) and not view.job.has_new_script
-    if not is_present then return false end
+-- Returns a failure if no row has a result, and either all rows fail or one has begun to fail.
+local function find_total_failure(view, trial)
+  for id in view.from.kv:range { after = trial.after } do
+    if try_row(view, trial, id) == "result" then return nil end
+    trial.after = id
+    budget.restart_if_late(view.job)
+  end
+  if trial.new_failure then return trial.new_failure end
+  if trial.has_success then return nil end
+  return trial.last_failure
+end
+
+-- Whether the view has rows, or one of the views that read it, even indirectly.
+local function has_rows_to_lose(view)
+  local input = view.job.inputs[view.name]
+  for _, reader in ipairs(input and input.readers or {}) do
+    if has_rows_to_lose(reader) then return true end
+  end
+  return not view.out:is_committed_empty()
+end
+
+-- A failure proves something only if the views that this one reads have results of this script.
+local function has_current_upstream(view)
+  for _, upstream in ipairs(view.upstream) do
+    -- A map whose edit has failed has the new results of all rows that do not fail.
+    local is_failed_map = upstream.kind == "map" and upstream.blamed_count > 0
+    local has_visited_rows = not upstream.phases or is_failed_map
+    local was_built = upstream.memo:get(memo.VERSION) ~= nil
+    local has_same_script = not versions.has_new_script(view.job)
+    if not (has_visited_rows and was_built and has_same_script) then return false end
   end
   return true
 end
 
---- Returns the views to repair. If a view fails on the old rows of another, it and its readers get
---- the ordinary rebuild instead, which keeps their rows if it still fails on the new ones.
+local function is_upstream_repairable(repairable, view)
+  for _, upstream in ipairs(view.upstream) do
+    if not repairable[upstream] then return false end
+  end
+  return true
+end
+
+--- Raises if a repair would empty a view. Otherwise it returns the views that may be repaired.
+---
+--- A view that fails only on the old rows of another is left out, with its readers. They get an
+--- ordinary rebuild, which keeps their results if they still fail on the new rows.
 ---@param job sediment.view.job
 ---@return table<sediment.view, boolean>
 function repair.check(job)
-  local repaired, trials = {}, job.run.options.trials or {}
-  job.run.options.trials = trials
+  local options, repairable = job.run.options, {}
+  options.trials = options.trials or {}
   for i, view in ipairs(job.views) do
-    trials[i] = trials[i] or { groups = {} }
-    local failure = has_rows_at_stake(view) and total_failure(view, trials[i])
-    if failure and has_present_inputs(view) then
+    options.trials[i] = options.trials[i] or { group_failures = {}, has_success = false }
+    local failure = has_rows_to_lose(view) and find_total_failure(view, options.trials[i])
+    if failure and has_current_upstream(view) then
       job.run.has_lasting_failure = true
       errors.fail("script", WOULD_EMPTY, failure, view.name)
     end
-    repaired[view] = not failure
-    for _, input in ipairs(view.upstream) do repaired[view] = repaired[view] and repaired[input] end
+    repairable[view] = not failure and is_upstream_repairable(repairable, view)
   end
-  return repaired
+  return repairable
 end
 
 return repair

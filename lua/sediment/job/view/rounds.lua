@@ -1,18 +1,21 @@
--- Finds out when the records that the inputs have now have reached all views. That takes a round
--- for each view in the longest chain, because what one round writes is the input of the next.
+-- Finds out when the records that the inputs have now have reached all views.
+--
+-- In a *round*, the job reads all of its topics up to the ends that they had when the round began,
+-- commits, and finishes the scans that those records have caused. What one round writes to a view
+-- is the input of the next, so there is a round for each view in the longest chain.
 
---- How a job, or a standby, observes the progress.
+--- How the job itself, or a standby, observes the progress.
 ---@class sediment.view.observer
 ---@field ends fun(): sediment.job.offsets? of the inputs and the views
 ---@field has_reached fun(goal: sediment.job.offsets): boolean
 ---@field commit function
----@field status fun(): sediment.view.status? nil while no round may end
+---@field status fun(): sediment.view.status? of the last commit; nil while no round may end
 ---@field trusts_cut? boolean a consistent commit ends all rounds, although it leaves a lag
 
 ---@class sediment.view.rounds
 ---@field observer sediment.view.observer
 ---@field left integer
----@field goal? sediment.job.offsets of this round
+---@field goal? sediment.job.offsets of the current round
 ---@field serial? integer of a commit that has all records up to that goal
 local Rounds = {}
 Rounds.__index = Rounds
@@ -24,23 +27,38 @@ function Rounds.new(count, observer)
   return setmetatable({ left = count, observer = observer }, Rounds)
 end
 
---- Returns true once all rounds have ended, and their effects are committed.
----@return boolean
-function Rounds:advance()
+local function has_reached_goal(self)
   local observer = self.observer
+  return self.goal and observer.status() and observer.has_reached(self.goal)
+end
+
+-- Returns the job's status if the current round has ended, and otherwise nil.
+local function advance_round(self)
+  local observer = self.observer
+  self.goal = self.goal or observer.ends()
+  if not has_reached_goal(self) then return nil end
+
+  if not self.serial then observer.commit() end
+  local status = observer.status()
+  if not status then return nil end
+  self.serial = self.serial or status.serial
+
+  local has_unfinished_scan = status.pending and status.pending <= self.serial
+  if has_unfinished_scan then return nil end
+  return status
+end
+
+--- Returns "done" once all rounds have ended, and their effects are committed.
+---@return "done"|"pending"
+function Rounds:advance()
   while self.left > 0 do
-    self.goal = self.goal or observer.ends()
-    local is_reached = self.goal and observer.status() and observer.has_reached(self.goal)
-    if not is_reached then return false end
-    if not self.serial then observer.commit() end
-    local status = observer.status()
-    if not status then return false end
-    self.serial = self.serial or status.serial
-    if status.pending and status.pending <= self.serial then return false end
-    if status.consistent and observer.trusts_cut then return true end
-    self.left, self.goal, self.serial = self.left - 1, nil, nil
+    local status = advance_round(self)
+    if not status then return "pending" end
+    if status.consistent and self.observer.trusts_cut then return "done" end
+    self.left = self.left - 1
+    self.goal, self.serial = nil, nil
   end
-  return true
+  return "done"
 end
 
 return Rounds

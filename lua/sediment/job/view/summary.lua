@@ -1,80 +1,166 @@
--- What the last build of a view has counted, and the shapes of the keys that it has emitted since.
--- The memo has both, so they survive a restart. No result depends on them.
+-- Counts what a build of a view does, reports that at its end, and warns of likely mistakes. The
+-- memo saves the summary as JSON, so it survives a restart. No result depends on it.
 local check = require "sediment.base.check"
 local memo = require "sediment.job.view.memo"
 
 local summary = {}
 
 local LINE = "view %s: %d rows read%s; keys: %d added, %d changed, %d removed"
-local MIXED = 'part %d has had numbers and numbers as text, but 7 and "7" are different keys'
+local MIXED_TYPES = 'part %d has had numbers and numbers as text, but 7 and "7" are different keys'
 
---- A build that release 0.7.0 has begun is not counted.
----@type fun(view: sediment.view, is_new_build: boolean)
-function summary.open(view, is_new_build)
+--- The names of the fields are part of the stored format.
+---@class sediment.view.summary
+---@field code string the digest of the script that it describes
+---@field is_open? boolean the build is still being counted
+---@field rows integer read by the last pass
+---@field idle integer of those, without a result
+---@field failed integer rows and groups
+---@field skipped integer calls of `emit` with a nil
+---@field joins table<string, { asked: integer, found: integer }> the lookups, by input
+---@field added integer keys of the view
+---@field changed integer
+---@field removed integer
+---@field shapes? integer the lengths and types of the emitted keys, as bits; see job/FORMAT.md
+---@field warnings table<string, true> those that were given
+
+-- ---- beginning ----
+
+--- Call it when a pass begins to visit the rows.
+---@param view sediment.view
+function summary.begin_pass(view)
+  local counts = view.summary
+  counts.rows, counts.idle, counts.failed, counts.skipped = 0, 0, 0, 0
+  counts.joins = {}
+end
+
+local function reset(view)
+  view.summary = {
+    code = view.job.plan.code, is_open = false, added = 0, changed = 0, removed = 0, warnings = {},
+  }
+  summary.begin_pass(view)
+end
+
+---@param view sediment.view
+function summary.begin_build(view)
+  reset(view)
+  view.summary.is_open = true
+end
+
+--- For a start without a new build. A build that release 0.7.0 has begun is not counted.
+---@param view sediment.view
+function summary.load(view)
   local _, saved = pcall(view.job.decode, view.memo:get(memo.SUMMARY))
-  local code = view.job.plan.code
-  local is_valid = not is_new_build and type(saved) == "table" and saved.code == code
-  view.summary = is_valid and saved
-    or { code = code, is_open = is_new_build, added = 0, changed = 0, removed = 0, warnings = {} }
-  view.summary.is_open = view.phases and view.summary.is_open
-  if not is_valid then summary.begin_pass(view.summary) end
+  local is_of_this_script = type(saved) == "table" and saved.code == view.job.plan.code
+  if is_of_this_script then view.summary = saved else reset(view) end
+  if not view.phases then view.summary.is_open = nil end
 end
 
----@param s table
-function summary.begin_pass(s) s.rows, s.idle, s.failed, s.skipped, s.joins = 0, 0, 0, 0, {} end
+-- ---- counting the calls of a pass ----
 
--- The code lets a host withdraw the warning, so that no alert outlasts its cause.
-local function warn(view, format, ...)
-  local message, warnings = ("view %s: " .. format):format(view.name, ...), view.summary.warnings
-  if not warnings[message] then view.job.run.notify(message, "warning", "failing_row") end
-  warnings[message] = true
+---@param view sediment.view
+function summary.begin_counting(view)
+  view.call.joins = view.summary.joins
+  view.ledger:counts() -- This resets them, and so leaves out the calls for changes.
 end
 
----@type fun(name: string, s: table): string
-function summary.line(name, s)
-  local function some(n, what) return n > 0 and (", %d %s"):format(n, what) or "" end
-  local more = some(s.idle, "without result") .. some(s.failed, "failed")
-    .. some(s.skipped, s.skipped == 1 and "emit skipped" or "emits skipped")
-  for _, other in ipairs(check.sorted_keys(s.joins)) do
-    local asked, found = s.joins[other].asked, s.joins[other].found
-    more = more .. some(asked - found, ("of %d joins found nothing in %s"):format(asked, other))
-  end
-  return LINE:format(name, s.rows, more, s.added, s.changed, s.removed)
+---@param view sediment.view
+---@param row_count integer visited since `begin_counting`
+function summary.end_counting(view, row_count)
+  local counts = view.summary
+  local idle, skipped = view.ledger:counts()
+  counts.rows = counts.rows + row_count
+  counts.idle = counts.idle + idle
+  counts.skipped = counts.skipped + skipped
+  view.call.joins = nil
 end
 
-local function report(view, s, growth)
-  local run = view.job.run
-  s.is_open, s.failed = nil, view.failing -- That includes the groups.
-  if not run.host.is_quiet then run.notify(summary.line(view.name, s), "info") end
-  if view.job.unloaded then return end -- The inputs still lack rows.
-  if s.rows + s.removed > 0 and view.out.real:count() + growth == 0 then
-    local hint = s.rows > 0 and not run.script.format and "; the script has no format" or ""
-    warn(view, "no row gave a result, so the view is empty%s", hint)
-    if s.idle == 0 and s.failed >= math.max(s.rows, 1) then run.counts.failed_view = view.name end
+-- ---- reporting ----
+
+--- Returns the line that reports a build.
+---@param name string the view's
+---@param counts sediment.view.summary
+---@return string
+function summary.line(name, counts)
+  local details = {}
+  local function add_detail(count, what)
+    if count > 0 then table.insert(details, (", %d %s"):format(count, what)) end
   end
-  for _, name in ipairs(check.sorted_keys(s.joins)) do
-    local is_futile = s.joins[name].found == 0 and view.with[name].real:ceiling ""
-    if is_futile then warn(view, "no join found any of the rows of %s", name) end
+  add_detail(counts.idle, "without result")
+  add_detail(counts.failed, "failed")
+  add_detail(counts.skipped, counts.skipped == 1 and "emit skipped" or "emits skipped")
+  for _, input_name in ipairs(check.sorted_keys(counts.joins)) do
+    local join = counts.joins[input_name]
+    local what = ("of %d joins found nothing in %s"):format(join.asked, input_name)
+    add_detail(join.asked - join.found, what)
   end
+  local text = table.concat(details)
+  return LINE:format(name, counts.rows, text, counts.added, counts.changed, counts.removed)
+end
+
+-- With the code "failing_row", a host withdraws the warning later, so no alert outlasts its cause.
+local function warn_once(view, text)
+  local message, given = ("view %s: %s"):format(view.name, text), view.summary.warnings
+  if not given[message] then view.job.run.notify(message, "warning", "failing_row") end
+  given[message] = true
+end
+
+local function warn_of_empty_view(view)
+  local run, counts = view.job.run, view.summary
+  local lacks_format = counts.rows > 0 and not run.script.format
+  local hint = lacks_format and "; the script has no format" or ""
+  warn_once(view, "no row gave a result, so the view is empty" .. hint)
+  local has_only_failures = counts.idle == 0 and counts.failed >= math.max(counts.rows, 1)
+  if has_only_failures then run.counts.failed_view = view.name end
+end
+
+local function warn_of_futile_joins(view)
+  local joins = view.summary.joins
+  for _, name in ipairs(check.sorted_keys(joins)) do
+    local is_futile = joins[name].found == 0 and view.with[name].kv:ceiling ""
+    if is_futile then warn_once(view, "no join found any of the rows of " .. name) end
+  end
+end
+
+local function finish_build(view)
+  local run, counts = view.job.run, view.summary
+  counts.is_open = nil
+  counts.failed = view.failure_count
+  if not run.host.is_quiet then run.notify(summary.line(view.name, counts), "info") end
+  if view.job.loading.state == "mirroring" then return end -- The inputs still lack rows.
+
+  local has_had_rows = counts.rows + counts.removed > 0
+  if has_had_rows and view.out:count_keys() == 0 then warn_of_empty_view(view) end
+  warn_of_futile_joins(view)
+end
+
+local function count_writes(view)
+  local counts = view.summary
+  local written, added, removed = view.out.writes:count()
+  counts.added = counts.added + added
+  counts.removed = counts.removed + removed
+  counts.changed = counts.changed + written - added - removed
 end
 
 --- Call it once for each commit, when the view's writes are complete.
 ---@param view sediment.view
 function summary.save(view)
-  local s = view.summary
-  local shapes, mixed_part, has_lengths = view.ledger:shapes(s.shapes)
-  if not s.is_open and shapes == (s.shapes or 0) then return end
-  if mixed_part > 0 then warn(view, MIXED, mixed_part) end
-  if has_lengths and view.has_groups then warn(view, "the number of parts varies between emits") end
-  local count, added, removed = view.out.writes:count()
-  if s.is_open then
-    s.added, s.removed = s.added + added, s.removed + removed
-    s.changed = s.changed + count - added - removed
-    if not view.phases then report(view, s, added - removed) end
+  local counts = view.summary
+  local shapes, part_with_mixed_types, do_lengths_vary = view.ledger:shapes(counts.shapes)
+  local has_new_shape = shapes ~= (counts.shapes or 0)
+  if not (counts.is_open or has_new_shape) then return end
+
+  counts.shapes = shapes
+  if part_with_mixed_types > 0 then warn_once(view, MIXED_TYPES:format(part_with_mixed_types)) end
+  if do_lengths_vary and view.has_groups then
+    warn_once(view, "the number of parts varies between emits")
   end
-  s.shapes = shapes
-  local text = view.job.encode(s)
-  if view.is_blank or text ~= view.memo:get(memo.SUMMARY) then view.memo:set(memo.SUMMARY, text) end
+  if counts.is_open then count_writes(view) end
+  if counts.is_open and not view.phases then finish_build(view) end
+
+  local text = view.job.encode(counts)
+  -- A blank view does not read its memo.
+  local may_differ = view.is_blank or text ~= view.memo:get(memo.SUMMARY)
+  if may_differ then view.memo:set(memo.SUMMARY, text) end
 end
 
 return summary

@@ -1,59 +1,78 @@
--- What a job with views does between its reads: slices of the rebuild and of scans, and the rounds
--- after which an edit counts as failed, a mirrored input as loaded, or a single run as done.
+-- What a job with views does after the reads of each step. It takes one slice of the rebuild or of
+-- a scan, polls what no record reports, and draws conclusions once the views have caught up.
 local Rounds = require "sediment.job.view.rounds"
+local budget = require "sediment.job.view.budget"
+local changes = require "sediment.job.view.changes"
+local commit = require "sediment.job.view.commit"
 local ends = require "sediment.job.input.ends"
 local errors = require "sediment.base.errors"
-local failures = require "sediment.job.view.failures"
-local loading = require "sediment.job.view.loading"
+local failed_edit = require "sediment.job.view.failed_edit"
 local memo = require "sediment.job.view.memo"
 local rebuild = require "sediment.job.view.rebuild"
 local scans = require "sediment.job.view.scans"
 local schedule = require "sediment.job.commit.schedule"
-local start = require "sediment.job.view.start"
 local states = require "sediment.job.view.states"
+local topics = require "sediment.job.view.topics"
+local versions = require "sediment.job.view.versions"
+
+local work = {}
 
 local POLL_MS = 250
 
 -- ---- slices ----
 
-local function rebuild_slice(job)
+local function take_rebuild_slice(job)
   local view = job.busy_view
-  if not rebuild.slice(view) then return end
+  if rebuild.take_slice(view) == "more" then return end
   states.update(job)
   if not job.is_building then rebuild.finish(job) end
-  if not view.phases then loading.poll(job) end
+  if not view.phases then job.loading:poll() end
   schedule.commit(job.run)
 end
 
--- The rebuild and all scans take turns, since each can be long.
-local function take_slice(job)
-  local run = job.run
-  job:make_room()
-  local scan, view, prefix = scans.first_by(job.views, "turn")
-  job.turns = job.turns + 1
-  schedule.note_change(run)
-  local may_rebuild = job.busy_view and not loading.holds_rebuild(job, job.busy_view)
-  job.is_waiting = not (may_rebuild or scan)
-  if may_rebuild and (not scan or job.turns % 2 == 1) then return rebuild_slice(job) end
-  if not scan then return end
-  -- A scan sees only committed keys, and the readers of a view only its committed rows.
-  local has_new_rows = prefix == memo.CHANGED
-    and (view.out.writes:count() > 0 or next(view.tentative))
-  if scan.ready > run.storage.serial or has_new_rows then schedule.commit(run) end
-  -- That list must keep up with the records, so its slices yield instead of ending early.
-  if prefix == memo.CHANGED then run.pause_at = run.return_at end
-  schedule.note_change(run)
-  scan.turn = job.turns
-  view:scan(prefix)
-  if not job:has_work() then schedule.commit(run) end
+-- A scan sees only the committed keys of its list. The list CHANGED also needs the view's new rows
+-- to be committed, since it passes them to readers, which see only committed rows.
+local function needs_commit_first(scan)
+  local view = scan.view
+  if scan.listed_at > view.job.run.storage.serial then return true end
+  if scan.prefix ~= memo.CHANGED then return false end
+  return view.out.writes:count() > 0 or next(view.group_causes) ~= nil
 end
 
--- ---- rounds ----
+local function take_scan_slice(job, scan)
+  local run = job.run
+  if needs_commit_first(scan) then schedule.commit(run) end
+  -- That list must keep up with the records, so its slices yield instead of ending early.
+  if scan.prefix == memo.CHANGED then run.pause_at = run.return_at end
+  schedule.note_change(run)
+  scan.turn = job.turns
+  changes.take_slice(scan)
+  if not states.has_work(job) then schedule.commit(run) end
+end
 
-local function needs_rounds(job)
+-- The rebuild and the scans take turns, since each of them can be long.
+local function take_slice(job)
+  budget.make_room(job)
+  local scan = scans.next_in_turn(job)
+  job.turns = job.turns + 1
+  schedule.note_change(job.run)
+
+  local can_rebuild = job.busy_view and not job.loading:holds_rebuild(job.busy_view)
+  local is_turn_of_rebuild = not scan or job.turns % 2 == 1
+  if can_rebuild and is_turn_of_rebuild then return take_rebuild_slice(job) end
+  if scan then return take_scan_slice(job, scan) end
+  job.is_waiting = true
+end
+
+-- ---- conclusions ----
+
+-- Three conclusions hold only once the inputs' records have reached all views: that an edit has
+-- failed, that the views have all rows of a mirror, and that a single run is done.
+local function awaits_conclusion(job)
   if job.busy_view then return false end
-  if job.is_building and not job.failure then return true end
-  return job.is_loading and not job.unloaded or not job.run.options.follow
+  local may_have_failed_edit = job.is_building and not job.failure
+  local is_single_run = not job.run.options.follow
+  return may_have_failed_edit or job.loading.state == "catching up" or is_single_run
 end
 
 -- An extra round reads what the last view has written, so that a single run leaves no lag.
@@ -67,52 +86,74 @@ local function new_rounds(job)
   })
 end
 
--- A visit may have failed on a row whose record was still unread, so only this is the verdict.
-local function conclude(job)
-  local run = job.run
-  schedule.commit(run)
-  job.rounds, job.failure = nil, not job.busy_view and failures.explain(job) or nil
-  run.unsaved = job.failure ~= nil or job.is_loading
-  job.is_loading = job.unloaded ~= nil
-  schedule.commit(run)
-  if not job.failure or run.host.outlives_failed_edit then return end
-  job:sync()
-  run.has_lasting_failure = true
+local function end_run_with_failure(job)
+  commit.sync(job)
+  job.run.has_lasting_failure = true
   errors.fail("script", "%s", job.failure)
 end
 
--- ---- a step ----
+-- An edit counts as failed only here, because a visit may have failed on a row whose correction was
+-- still unread. The first commit completes the lists of failures, and the second saves the verdict.
+local function conclude(job)
+  local run = job.run
+  schedule.commit(run)
+  job.rounds = nil
+  job.failure = not job.busy_view and failed_edit.describe(job) or nil
+  run.unsaved = job.failure ~= nil or job.loading.state ~= "done"
+  job.loading:note_caught_up()
+  schedule.commit(run)
+  if job.failure and not run.host.outlives_failed_edit then end_run_with_failure(job) end
+end
+
+-- ---- polls ----
+
+local function retry_failures(job)
+  for _, view in ipairs(job.views) do changes.retry_failures(view) end
+  if job.bytes > 0 then schedule.note_change(job.run) end
+  job.has_retried_failures = true
+end
 
 local function poll(job)
   local run = job.run
-  if not job.poll_at then
-    for _, view in ipairs(job.views) do view:retry_failures() end
-    if job.bytes > 0 then schedule.note_change(run) end
-  end
+  if not job.has_retried_failures then retry_failures(job) end
   job.poll_at = run.now() + POLL_MS
-  loading.poll(job)
-  if job.readiness:poll() then schedule.note_change(run) end
-  -- The command begins maintenance only after its backlog, but rows expire meanwhile.
-  if run.host.on_caught_up then start.sweep(run.script, run.options) end
+  job.loading:poll()
+  local newly_ready_inputs = job.readiness:poll()
+  if newly_ready_inputs > 0 then schedule.note_change(run) end
+  -- The command begins maintenance only once it has caught up, but rows expire meanwhile.
+  local delays_maintenance = run.host.on_caught_up ~= nil
+  if delays_maintenance then topics.sweep_expired(run.script, run.options) end
 end
 
---- Ends each step. Returns whether a single run must continue.
+local function check_log_starts(job)
+  local has_moved = topics.sum_of_log_starts(job.topics) ~= job.log_starts
+  if has_moved then errors.fail("resync", versions.NEW_LOGS) end
+end
+
+--- Ends a step. Returns whether a single run must continue.
 ---@param job sediment.view.job
----@param has_read boolean
+---@param step { has_read: boolean }
 ---@return boolean
-return function(job, has_read)
-  local run = job.run
-  if start.sum_of_log_starts(job.topics) ~= job.log_starts then
-    errors.fail("resync", start.NEW_LOGS)
-  end
-  if run.now() >= (job.poll_at or 0) then poll(job) end
+function work.end_step(job, step)
+  check_log_starts(job)
+  if job.run.now() >= job.poll_at then poll(job) end
+
   job.is_waiting = false
-  -- Slices can write more than the job reads between them.
-  if job:has_work() and not job.is_behind then take_slice(job) end
-  job.is_behind = false
-  job:schedule_commit(has_read)
-  job.rounds = needs_rounds(job) and (job.rounds or new_rounds(job)) or nil
-  if not (job.rounds and job.rounds:advance()) then return true end
+  -- Slices can write more than the job reads between them, so they wait until it has caught up.
+  if states.has_work(job) and not job.is_behind_views then take_slice(job) end
+  job.is_behind_views = false
+
+  if not step.has_read then commit.request_if_inconsistent(job) end
+  commit.schedule_writes(job)
+
+  if not awaits_conclusion(job) then
+    job.rounds = nil
+    return true
+  end
+  job.rounds = job.rounds or new_rounds(job)
+  if job.rounds:advance() == "pending" then return true end
   conclude(job)
   return job.busy_view ~= nil
 end
+
+return work

@@ -1,0 +1,326 @@
+/* Exchanges a row's old results for those that the ledger has collected, and keeps what that has
+** added to the totals of groups until the memo gets it. */
+#include "lua/view/ledger.h"
+#include "serde/spelling.h"
+
+enum { TOTAL_BYTES = 100 }; /* bounds what a total adds to a commit, besides keys */
+
+/* ---- groups ---- */
+
+typedef struct total { /* The sum is high * 2^32 + low. */
+  int64_t count, high, low;
+} total;
+
+typedef struct group {
+  total change, saved; /* since the last commit; before that, if the view is blank */
+  bool is_touched, is_due;
+} group;
+
+static void add(total *t, total more) {
+  int64_t low = t->low + more.low;
+  *t = (total){t->count + more.count, t->high + more.high + (low >> 32), low & UINT32_MAX};
+}
+
+static group group_in(const ledger *l, const sdml_item *i) {
+  group g = {0};
+  if (i && i->has_value) memcpy(&g, sdml_item_value(&l->groups, i).data, sizeof g);
+  return g;
+}
+
+static void store_group(lua_State *L, ledger *l, sdml_item *i, const group *g) {
+  sdml_items_write(L, &l->groups, i, 0, (sdml_bytes){(const char *)g, sizeof *g});
+}
+
+static void add_to_group(lua_State *L, ledger *l, sdml_bytes key, total change, bool is_due) {
+  sdml_item *i = sdml_items_add(L, &l->groups, key);
+  group g = group_in(l, i);
+  if (!g.is_touched) l->group_bytes += 3 * key.size + TOTAL_BYTES;
+  add(&g.change, change);
+  g.is_touched = true;
+  g.is_due |= is_due;
+  store_group(L, l, i, &g);
+}
+
+/* ledger:touch(group) -> the bytes that it has added */
+static int touch(lua_State *L) {
+  ledger *l = self(L);
+  size_t before = l->group_bytes;
+  add_to_group(L, l, sdml_check_bytes(L, 2), (total){0}, true);
+  sdml_pushint(L, l->group_bytes - before);
+  return 1;
+}
+
+/* ledger:pending(group) -> what the memo's count, high and low lack */
+static int pending(lua_State *L) {
+  const ledger *l = self(L);
+  group g = group_in(l, sdml_items_find(&l->groups, sdml_to_bytes(L, 2)));
+  sdml_pushint(L, g.change.count);
+  sdml_pushint(L, g.change.high);
+  sdml_pushint(L, g.change.low);
+  return 3;
+}
+
+/* ledger:clear_pending(group), once the memo has that */
+static int clear_pending(lua_State *L) {
+  ledger *l = self(L);
+  sdml_item *i = sdml_items_find(&l->groups, sdml_to_bytes(L, 2));
+  group g = group_in(l, i);
+  g.change = (total){0};
+  if (i) store_group(L, l, i, &g);
+  return 0;
+}
+
+/* ledger:next_group(done) -> the next `done`, a touched group, whether it is due.
+** After the last, it forgets them. */
+static int next_group(lua_State *L) {
+  ledger *l = self(L);
+  for (uint32_t n = (uint32_t)lua_tointeger(L, 2); n < l->groups.count; n++) {
+    const sdml_item *i = &l->groups.list[n];
+    group g = group_in(l, i);
+    if (!g.is_touched) continue;
+    sdml_pushint(L, n + 1);
+    lua_pushlstring(L, sdml_item_key(&l->groups, i).data, i->key_size);
+    lua_pushboolean(L, g.is_due);
+    return 3;
+  }
+  sdml_items_clear(&l->groups);
+  return 0;
+}
+
+/* ledger:save_groups() -> their memory. A blank view remembers them, so as not to read the memo. */
+static int save_groups(lua_State *L) {
+  ledger *l = self(L);
+  for (uint32_t n = 0; n < l->groups.count; n++) {
+    sdml_item *i = &l->groups.list[n];
+    group g = group_in(l, i);
+    if (!g.is_touched) continue;
+    add(&g.saved, g.change);
+    char text[3 * SDML_NUMBER_ROOM], *end = sdm_spell_signed(text, g.saved.count);
+    *end++ = ' ';
+    end = sdm_spell_signed(end, g.saved.high);
+    *end++ = ' ';
+    end = sdm_spell_signed(end, g.saved.low);
+    sdml_bytes key = sdml_item_key(&l->groups, i);
+    sdml_writes_set(L, l->memo, key, 0, (sdml_bytes){text, (size_t)(end - text)});
+    store_group(L, l, i, &(group){.saved = g.saved});
+  }
+  sdml_pushint(L, l->groups.bytes.size + l->groups.count * sizeof(sdml_item));
+  return 1;
+}
+
+/* ---- exchanging the results ---- */
+
+typedef struct fact {
+  int word; /* 'e', 'k' or 0 */
+  int64_t amount;
+  sdml_bytes term, key; /* The first is empty for an integer without a name. */
+} fact;
+
+/* Like the next, it returns the end of what it has read, or NULL. */
+static const char *take_number(const char *p, const char *end, int64_t *n) {
+  bool is_negative = p < end && *p == '-';
+  const char *first = p += is_negative;
+  for (*n = 0; p < end && *p >= '0' && *p <= '9' && *n < EXACT; p++) *n = *n * 10 + (*p - '0');
+  if (is_negative) *n = -*n;
+  return p > first && p < end ? p : NULL;
+}
+
+static const char *take_fact(const char *p, const char *end, fact *f) {
+  int64_t size;
+  *f = (fact){.word = end - p > 1 && p[1] == ' ' && (*p == 'e' || *p == 'k') ? (uint8_t)*p : 0};
+  const char *term = f->word ? p + 1 : take_number(p, end, &f->amount);
+  p = term && *term == '/' ? memchr(term, ' ', (size_t)(end - term)) : term;
+  if (!p || *p++ != ' ' || p == end || *p == '-') return NULL;
+  f->term = (sdml_bytes){term, (size_t)(p - 1 - term)};
+  if (!(p = take_number(p, end, &size)) || *p++ != ' ' || size > end - p) return NULL;
+  f->key = (sdml_bytes){p, (size_t)size};
+  return p + size;
+}
+
+static sdml_bytes with_id(lua_State *L, ledger *l, sdml_bytes prefix) {
+  return join(L, &l->key, prefix, sdml_bytes_of(&l->id));
+}
+
+/* A term has its own total, and only counts in that of its group. */
+static void add_amount(lua_State *L, ledger *l, const fact *f, int sign, bool is_due) {
+  total change = {sign, 0, sign * f->amount};
+  if (f->term.size > 0) {
+    join(L, &l->key, TEXT("q"), NONE);
+    sdml_put_string_part(L, &l->key, f->key);
+    sdml_put(L, &l->key, f->term);
+    add_to_group(L, l, sdml_bytes_of(&l->key), change, false);
+    change.low = 0;
+  }
+  add_to_group(L, l, join(L, &l->key, TEXT("g"), f->key), change, is_due);
+}
+
+/* Adds the amounts, or takes all back. Old facts may be those of another kind of view. */
+static bool apply_facts(lua_State *L, ledger *l, sdml_bytes facts, int sign, bool is_due) {
+  fact f;
+  for (const char *p = facts.data, *end = p + facts.size; p < end;) {
+    if (!(p = take_fact(p, end, &f))) return false;
+    if (!f.word) add_amount(L, l, &f, sign, is_due);
+    if (sign > 0) continue;
+    if (f.word == 'k') sdml_writes_set(L, l->memo, with_id(L, l, f.key), f.key.size, NONE);
+    if (f.word == 'e' && l->kind == INDEX) sdml_writes_set(L, l->out, f.key, 0, NONE);
+  }
+  return true;
+}
+
+/* The facts of `collect` have only the sizes of its values. A doubt must not count as a change,
+** for which a failed edit would remove the group. */
+enum { SAME, CHANGED, UNKNOWN };
+
+static int compare_members(lua_State *L, ledger *l, sdml_map *m, int given) {
+  for (uint32_t n = 0; l->kind == COLLECT && n < l->kept.count; n++) {
+    const sdml_item *i = &l->kept.list[n];
+    sdml_bytes old, prefix = sdml_item_key(&l->kept, i);
+    if (given) {
+      lua_pushlstring(L, prefix.data, prefix.size);
+      lua_rawget(L, given);
+      old = sdml_to_bytes(L, -1);
+      lua_pop(L, 1);
+    } else if (!sdml_writes_get(l->memo, m, with_id(L, l, prefix), &old)) {
+      return UNKNOWN;
+    }
+    if (!sdml_same_bytes(old, sdml_item_value(&l->kept, i))) return CHANGED;
+  }
+  return SAME;
+}
+
+static size_t commit_size(const ledger *l) {
+  return sdml_writes_size(l->out) + sdml_writes_size(l->memo) + l->group_bytes;
+}
+
+/* The four functions below store the results of the current row. Each returns the bytes that it has
+** added to the commit, or nil and "corrupt", "unreadable" or "loss". Only "corrupt" follows writes.
+** `publisher` says what writes the changed groups to the view: the next "commit", or the "pass". */
+
+typedef struct old_row {
+  sdml_bytes facts;
+  sdml_map *memo; /* has its values of `collect`, */
+  int members;    /* unless the stack has a table of them at this index */
+} old_row;
+
+static int decline(lua_State *L, const char *reason) {
+  lua_pushnil(L);
+  lua_pushstring(L, reason);
+  return 2;
+}
+
+static bool is_published_by_commit(lua_State *L) {
+  static const char *const PUBLISHERS[] = {"pass", "commit", NULL};
+  return luaL_checkoption(L, 1, NULL, PUBLISHERS) == 1;
+}
+
+static bool exchange_facts(lua_State *L, ledger *l, sdml_bytes old, bool is_due) {
+  sdml_bytes facts = sdml_bytes_of(&l->facts);
+  if (!apply_facts(L, l, old, -1, is_due) || !apply_facts(L, l, facts, 1, is_due)) return false;
+  for (uint32_t n = 0; n < l->kept.count; n++) {
+    const sdml_item *i = &l->kept.list[n];
+    sdml_bytes key = with_id(L, l, sdml_item_key(&l->kept, i));
+    sdml_writes_set(L, l->memo, key, i->key_size, sdml_item_value(&l->kept, i));
+  }
+  sdml_writes_set(L, l->memo, with_id(L, l, TEXT("r")), 0, facts.size > 0 ? facts : NONE);
+  return true;
+}
+
+static void write_entries(lua_State *L, ledger *l) {
+  for (uint32_t n = 0; n < l->entries.count; n++) {
+    const sdml_item *i = &l->entries.list[n];
+    sdml_writes_set(L, l->out, sdml_item_key(&l->entries, i), 0, sdml_item_value(&l->entries, i));
+  }
+}
+
+static bool is_map_without_value(const ledger *l) { return l->kind == MAP && !l->entries.count; }
+
+static int replace_row(lua_State *L, ledger *l, const old_row *old, bool is_due) {
+  size_t before = commit_size(l);
+  bool has_same_facts = sdml_same_bytes(old->facts, sdml_bytes_of(&l->facts));
+  int verdict = has_same_facts ? compare_members(L, l, old->memo, old->members) : CHANGED;
+  if (verdict == UNKNOWN) return decline(L, "unreadable");
+  if (verdict == CHANGED && !exchange_facts(L, l, old->facts, is_due)) return decline(L, "corrupt");
+  if (is_map_without_value(l)) sdml_writes_set(L, l->out, sdml_bytes_of(&l->id), 0, NONE);
+  write_entries(L, l);
+  sdml_pushint(L, commit_size(l) - before);
+  return 1;
+}
+
+/* The facts are copied, because a write to the memo can move them. */
+static bool read_old_row(lua_State *L, ledger *l, int source, old_row *old) {
+  sdml_bytes facts;
+  *old = (old_row){.memo = sdml_object_at(L, source, SDML_MAP)};
+  if (!sdml_writes_get(l->memo, old->memo, with_id(L, l, TEXT("r")), &facts)) return false;
+  old->facts = join(L, &l->old, facts, NONE);
+  return true;
+}
+
+/* add(publisher) is for a row that has no old results. */
+static int add_results(lua_State *L) {
+  ledger *l = lua_touserdata(L, OWN_LEDGER);
+  bool is_due = is_published_by_commit(L);
+  size_t before = commit_size(l);
+  if (l->facts.size > 0 && !exchange_facts(L, l, TEXT(""), is_due)) return decline(L, "corrupt");
+  write_entries(L, l);
+  sdml_pushint(L, commit_size(l) - before);
+  return 1;
+}
+
+/* replace(publisher, the memo's source) */
+static int replace_results(lua_State *L) {
+  ledger *l = lua_touserdata(L, OWN_LEDGER);
+  bool is_due = is_published_by_commit(L);
+  old_row old;
+  if (!read_old_row(L, l, 2, &old)) return decline(L, "unreadable");
+  return replace_row(L, l, &old, is_due);
+}
+
+/* replace_given(publisher, old facts, old values by their prefixes) does not read the memo. */
+static int replace_given(lua_State *L) {
+  ledger *l = lua_touserdata(L, OWN_LEDGER);
+  bool is_due = is_published_by_commit(L);
+  luaL_checktype(L, 3, LUA_TTABLE);
+  old_row old = {.facts = sdml_check_bytes(L, 2), .members = 3};
+  return replace_row(L, l, &old, is_due);
+}
+
+/* replace_lossless(the memo's source) declines a row that may lose a result. A pass publishes. */
+static int replace_lossless(lua_State *L) {
+  ledger *l = lua_touserdata(L, OWN_LEDGER);
+  old_row old;
+  if (!read_old_row(L, l, 1, &old)) return decline(L, "unreadable");
+  bool has_other_facts = old.facts.size && !sdml_same_bytes(old.facts, sdml_bytes_of(&l->facts));
+  if (has_other_facts || is_map_without_value(l)) return decline(L, "loss");
+  return replace_row(L, l, &old, false);
+}
+
+/* ledger:has_entry(the memo's source, key) -> true if a row surely has that key of an index */
+static int has_entry(lua_State *L) {
+  ledger *l = self(L);
+  sdml_bytes key = sdml_to_bytes(L, 3), facts;
+  if (key.size == 0) return 0;
+  size_t from = key.size - 1;
+  while (from > 0 && key.data[from - 1] != 0) from--;
+  sdml_bytes row = join(L, &l->key, TEXT("r"), (sdml_bytes){key.data + from, key.size - 1 - from});
+  if (!sdml_writes_get(l->memo, sdml_object_at(L, 2, SDML_MAP), row, &facts)) return 0;
+  if (!facts.data) return 0;
+  fact f;
+  for (const char *p = facts.data, *end = p + facts.size; p < end && (p = take_fact(p, end, &f));) {
+    if (f.word == 'e' && sdml_same_bytes(f.key, key)) return sdml_done(L, 0);
+  }
+  return 0;
+}
+
+const luaL_Reg sdml_exchange_closures[] = {{"add", add_results},
+                                           {"replace", replace_results},
+                                           {"replace_given", replace_given},
+                                           {"replace_lossless", replace_lossless},
+                                           {0}};
+
+const luaL_Reg sdml_exchange_methods[] = {{"touch", touch},
+                                          {"pending", pending},
+                                          {"clear_pending", clear_pending},
+                                          {"next_group", next_group},
+                                          {"save_groups", save_groups},
+                                          {"has_entry", has_entry},
+                                          {0}};

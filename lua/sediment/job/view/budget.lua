@@ -1,0 +1,63 @@
+-- Limits how much the job writes in one commit, and how long it works without a pause.
+local RESTART = require("sediment.job.commit").RESTART
+local errors = require "sediment.base.errors"
+local schedule = require "sediment.job.commit.schedule"
+
+local budget = {}
+
+-- A read-only process may apply all keys of a commit in one step, so a first build keeps them few.
+local NEW_KEYS_MAX = 2000
+
+-- The CPU time that a commit may still take once the timeout of the program's call has passed.
+local OVERTIME_S = 0.008
+
+--- Whether the job must commit before it writes more.
+---@param job sediment.view.job
+---@return boolean
+function budget.is_full(job)
+  if job.bytes >= job.most_bytes then return true end
+  if job.was_complete or not job.busy_view then return false end
+  return job.busy_view.out.writes:count_all() >= NEW_KEYS_MAX
+end
+
+--- Commits if the commit is full. The record in progress is not covered, so a crash repeats it.
+---@param job sediment.view.job
+function budget.make_room(job)
+  if budget.is_full(job) then schedule.commit(job.run) end
+end
+
+--- Whether a loop that can resume in the next step must end now.
+---@param job sediment.view.job
+---@return boolean
+function budget.must_pause(job)
+  if budget.is_full(job) then return true end
+  local run = job.run
+  return run.pause_at < math.huge and run.now() >= run.pause_at
+end
+
+--- For a loop that should finish within this commit. It lets other coroutines run, and then says
+--- whether the commit has room and time for another iteration.
+---@param job sediment.view.job
+---@return boolean
+function budget.ask_to_continue(job)
+  local run = job.run
+  job.pace()
+  if budget.is_full(job) then return false end
+  if run.now() < run.return_at then return true end
+  run.overtime_end = run.overtime_end or os.clock() + OVERTIME_S
+  return os.clock() < run.overtime_end
+end
+
+--- For a long loop during the start. Once the timeout of the program's call has passed, this ends
+--- the run. The next run gets the same script and the progress of repair.lua, and continues.
+---@param job sediment.view.job
+function budget.restart_if_late(job)
+  local run = job.run
+  job.pace()
+  if run.now() < run.return_at then return end
+  run.is_script_current = true
+  run.trials = run.options.trials
+  errors.fail(RESTART, "the start of the views continues")
+end
+
+return budget

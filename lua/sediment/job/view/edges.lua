@@ -1,0 +1,66 @@
+-- Finds the first or the last row of an input whose key begins with some parts of a tuple. This is
+-- what `view:first` and `view:last` return.
+local less = require("sediment.table.shared.sorted_keys").less
+local tuple = require "sediment.format.tuple"
+
+local edges = {}
+
+---@alias sediment.view.edge "first"|"last"
+
+--- What this file has found out about an input's `commit_rows`.
+---@class sediment.view.edge_cache
+---@field first table<string, { key?: string }> by prefix
+---@field last table<string, { key?: string }>
+---@field changed table<string, table<string, true>> by prefix: the keys that may differ from `kv`
+
+-- Returns the outermost key that the table has, and that `read` finds as well.
+local function find_in_table(input, prefix, edge)
+  for key in input.kv:range { prefix = prefix, reverse = edge == "last" } do
+    if input:read(key) then return key end
+  end
+end
+
+local function add_changed_keys(input, changed)
+  for _, key in ipairs(input.commit_rows:take_changed_keys()) do
+    for _, prefix in ipairs(tuple.prefixes(key)) do
+      changed[prefix] = changed[prefix] or {}
+      changed[prefix][key] = true
+    end
+  end
+end
+
+local function is_further_out(key, other, edge)
+  if not other then return true end
+  if edge == "first" then return less(key, other) end
+  return not less(key, other)
+end
+
+-- The rows of a commit have no order. A key that they have and the table lacks is a changed key, so
+-- the answer is the table's, or one of those.
+local function find_in_commit_rows(input, prefix, edge)
+  input.edge_cache = input.edge_cache or { first = {}, last = {}, changed = {} }
+  local cache = input.edge_cache
+  if cache[edge][prefix] then return cache[edge][prefix].key end
+
+  local best = find_in_table(input, prefix, edge)
+  -- This comes second, so that it also lists the keys that were deleted during that search.
+  add_changed_keys(input, cache.changed)
+  for key in pairs(cache.changed[prefix] or {}) do
+    if is_further_out(key, best, edge) and input:read(key) then best = key end
+  end
+  cache[edge][prefix] = { key = best }
+  return best
+end
+
+--- Returns the text of the row, or nil if no key has that prefix.
+---@param input sediment.view.input
+---@param prefix string
+---@param edge sediment.view.edge
+---@return string?
+function edges.read(input, prefix, edge)
+  local find = input.commit_rows and find_in_commit_rows or find_in_table
+  local key = find(input, prefix, edge)
+  return key and input:read(key)
+end
+
+return edges

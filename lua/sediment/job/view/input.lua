@@ -1,0 +1,138 @@
+-- A table that views read, by `from` or `with`. It may be another view of the same job.
+local HandledRecords = require "sediment.job.view.handled_records"
+local core = require "sediment.core"
+local errors = require "sediment.base.errors"
+local tasks = require "sediment.scheduler.tasks"
+local waits = require "sediment.local.waits"
+
+local must, read_in_c = errors.must, core.view_read
+
+--- An input's rows as of a commit: those of a cut, or those of a view with its uncommitted writes.
+---@class sediment.view.rows
+---@field get fun(self: any, key: string): string?
+---@field take_changed_keys fun(self: any): string[] those in which the rows may differ from the
+--- table, except the keys that earlier calls have returned
+
+---@class sediment.view.input
+---@field name string
+---@field topic sediment.topic
+---@field kv table has the current rows
+---@field commit_rows? sediment.view.rows takes the place of `kv` while a commit is prepared
+---@field readers sediment.view[] in the plan's order
+---@field handled sediment.view.handled_records
+---@field format? sediment.format unless the rows are JSON or plain text
+---@field decode fun(text: string): any
+---@field has_tuples boolean a key of several parts is a tuple
+---@field has_expiry boolean expired rows get tombstones
+---@field has_read_deadline boolean since the last commit, although the input lacks `has_expiry`
+---@field has_left_file boolean a read may have returned a version that the table's file lacks
+---@field edge_cache? sediment.view.edge_cache
+---@field recent_keys? sediment.view.recent_keys
+local Input = {}
+Input.__index = Input
+
+-- ---- opening ----
+
+-- A null is a userdata. An array keeps its nulls, because a nil would end it.
+local function without_nulls(value)
+  if type(value) == "userdata" then return nil end
+  if type(value) ~= "table" then return value end
+  for name, item in pairs(value) do
+    local is_null = without_nulls(item) == nil
+    if is_null and type(name) == "string" then value[name] = nil end
+  end
+  return value
+end
+
+local function as_text(text) return text end
+
+-- A map has the keys of its own input. Any other view has the keys that it emits.
+local function has_tuples(declared_views, name)
+  local declared = declared_views[name]
+  if not declared then return false end
+  if declared.map then return has_tuples(declared_views, declared.from) end
+  return true
+end
+
+---@param job sediment.view.job
+---@param name string
+---@param format? sediment.format the one that the script names
+---@return sediment.view.input
+function Input.open(job, name, format)
+  local store, declared_views = job.run.options.store, job.run.script.views
+  local is_view = declared_views[name] ~= nil
+  local topic = must(store:topic(name)) -- Without this, store:kv would create an empty topic.
+  local self = setmetatable({
+    name = name,
+    topic = topic,
+    kv = must(store:kv(name)),
+    readers = {},
+    handled = HandledRecords.new(topic, {}),
+    decode = as_text,
+    has_tuples = has_tuples(declared_views, name),
+    has_expiry = is_view or must(topic:config())["key.expiry"],
+    has_read_deadline = false,
+    has_left_file = false,
+  }, Input)
+  if is_view or (format and format.name == "json") then
+    self.decode = job.decode
+  elseif format then
+    self.format = format
+    function self.decode(text) return without_nulls((format.value(text))) end
+  end
+  return self
+end
+
+-- ---- reading ----
+
+--- Whether the table reads from its file. It does not while that file is being rebuilt.
+---@return boolean
+function Input:uses_file() return self.kv.source == self.kv.map end
+
+--- Makes `read` use other rows. Without an argument, it uses the current rows again.
+---@param rows? sediment.view.rows
+function Input:read_from(rows)
+  self.commit_rows = rows
+  self.edge_cache = nil
+end
+
+local function has_deadline(self, key)
+  local _, deadline = self.kv:holds(key)
+  return deadline ~= nil and deadline ~= false
+end
+
+--- Returns a row's text, after fetching any schema that `decode` needs for it.
+---
+--- A read also notes two facts for later: `has_read_deadline` for `secure`, and `has_left_file`
+--- for repeats.lua.
+---@param key string
+---@return string?
+function Input:read(key)
+  -- The read in C returns false for a row with a deadline, and for a table without a current file.
+  ---@type any
+  local text = not self.commit_rows and read_in_c(nil, self.kv.source, key)
+  local may_have_deadline = text == false
+  if may_have_deadline then text = (self.commit_rows or self.kv):get(key) end
+  if not self:uses_file() then self.has_left_file = true end
+  if not text then return nil end
+
+  if self.format and self.format.fetch then must(self.format.fetch(text)) end
+  if may_have_deadline and not self.has_expiry and has_deadline(self, key) then
+    self.has_read_deadline = true
+  end
+  return text
+end
+
+--- Call it before each commit, so that no crash or expiry leaves a result without its row.
+function Input:secure()
+  -- Only a tombstone tells the job of an expiry. A deadline that a mirror has copied from a cluster
+  -- gets none until the topic has `key.expiry`.
+  if self.has_read_deadline then
+    tasks.enable_expiry(self.topic)
+    self.has_expiry, self.has_read_deadline = true, false
+  end
+  -- The job may have read rows past its position, and they must be as durable as their results.
+  must(waits.flush_all(self.topic))
+end
+
+return Input

@@ -1,0 +1,117 @@
+-- Opens a view's ledger, and stores the results that it has collected.
+--
+-- The ledger (csrc/lua/view/ledger.c) collects the results of one call of the view's function. It
+-- converts plain strings and integers itself, and calls the rules below for any other value.
+local amounts = require "sediment.job.view.amounts"
+local check = require "sediment.base.check"
+local core = require "sediment.core"
+local memo = require "sediment.job.view.memo"
+local tuple = require "sediment.format.tuple"
+
+local ledger = {}
+
+local ROW_BYTES_MAX = 6 * 1024 * 1024 -- One commit must have room for a row's old and new results.
+
+local ROUNDED = "the key '%s' has a number that `..` has rounded; pass its parts as arguments"
+local BAD_PART = "the parts of a key must be strings or finite numbers, got %s"
+local BAD_TEXT = "the parts of a key that is no tuple must be strings or integers, got %s"
+local RETURNED_BY_OTHER = "%s: pass the results to view:emit; only a map returns one"
+local RETURNED_TWO = "a map returns one value, for the row's key; for another key, use collect"
+
+--- What writes the groups that a row has changed to the view.
+---@alias sediment.view.publisher
+---| "commit" # the next one
+---| "pass" # its phase `groups`, which takes each group straight to its new value
+
+---@return any nothing it never returns
+local function fail(message, ...) error(message:format(...), 0) end
+
+-- ---- the rules ----
+
+-- A number with 15 or 16 digits may be exact, but `..` writes it as in 1.2345678901235e+14.
+local function has_rounded_number(text)
+  if #text <= 6 or not text:find("e+1", 1, true) then return false end
+  return text:find "%d%.%d+e%+1[45]" ~= nil
+end
+
+-- Converts a part of a key that is no tuple.
+local function to_text(part)
+  if type(part) ~= "string" then return core.key(part) or fail(BAD_TEXT, check.shown(part)) end
+  if has_rounded_number(part) then fail(ROUNDED, part) end
+  return part
+end
+
+local function to_tuple_part(part) return tuple.part(part) or fail(BAD_PART, check.shown(part)) end
+
+-- Converts a list of parts. As among arguments, a nil or a null means that there is no key.
+local function list_to_key(parts)
+  for i, part in pairs(parts) do
+    local follows_nil = type(i) == "number" and i > 1 and parts[i - 1] == nil
+    if follows_nil or type(part) == "userdata" then return nil end
+  end
+  return tuple.bytes(parts) or to_text(parts)
+end
+
+local function rules_of(view)
+  local rules = { text = to_text, part = to_tuple_part, list = list_to_key }
+
+  function rules.amount(given)
+    local words = amounts.to_words(given, view.decimals)
+    local has_decimals_or_name = words:find("/", 1, true)
+    if has_decimals_or_name then view.has_used_extension = true end
+    return words
+  end
+
+  function rules.bad_result()
+    if view.kind == "map" then fail(RETURNED_TWO) end
+    fail(RETURNED_BY_OTHER, view.kind)
+  end
+
+  return rules
+end
+
+--- Returns the ledger, and its closures by name.
+---@param view sediment.view
+---@param argument table the second argument of the view's function
+---@return any, table<string, function>
+function ledger.open(view, argument)
+  local most_bytes = math.min(view.most_bytes, ROW_BYTES_MAX)
+  return core.view_ledger(rules_of(view), view.kind, argument, view.job.encode, view.out.writes,
+    view.memo.writes, most_bytes, view.decimals)
+end
+
+-- ---- results ----
+
+--- Whether the last call has given its row any result.
+---@param view sediment.view
+---@return boolean
+function ledger.has_results(view)
+  local facts, has_entry = view.ledger:results()
+  return has_entry or next(memo.result_keys(facts)) ~= nil
+end
+
+-- The ledger cannot read a memo whose table has no current file, so Lua reads the old row for it.
+local function replace_given(view, publisher)
+  local id = view.call.id
+  local old_facts, old_values = view:saved_facts(id), {}
+  for prefix in pairs(memo.lists(old_facts)) do old_values[prefix] = view.memo:get(prefix .. id) end
+  return view.closures.replace_given(publisher, old_facts, old_values)
+end
+
+-- Returns the bytes that it has added to the commit, or nil if the row's facts are corrupt.
+local function replace(view, publisher)
+  if view.is_blank then return view.closures.add(publisher) end
+  local bytes, reason = view.closures.replace(publisher, view.memo.kv.source)
+  if reason == "unreadable" then return replace_given(view, publisher) end
+  return bytes
+end
+
+--- Replaces a row's results, in the view and in the memo, with those of the last call.
+---@param view sediment.view
+---@param publisher sediment.view.publisher
+function ledger.store_results(view, publisher)
+  local bytes = replace(view, publisher) or memo.fail()
+  view.job.bytes = view.job.bytes + bytes
+end
+
+return ledger

@@ -1,0 +1,90 @@
+-- The methods `get`, `first` and `last`, with which a view's function reads the inputs of `with`.
+-- Each lookup is noted in the ledger, so that a change of that key calls the function again.
+local check = require "sediment.base.check"
+local edges = require "sediment.job.view.edges"
+
+local lookups = {}
+
+-- No row can make this many lookups without running out of room, so a stack of this depth is an
+-- endless recursion. Lua 5.4 would take seconds to find that out.
+local DEPTH_MAX = 40000
+
+---@return any nothing it never returns
+local function fail(message, ...) error(message:format(...), 0) end
+
+--- Notes that the present call reads an input. While both that input and the reading view are being
+--- rebuilt, the call's results may be premature. Returns the input's view in that case.
+---@param view sediment.view
+---@param input_name string
+---@return sediment.view?
+function lookups.note_busy_view(view, input_name)
+  local upstream = view.job.by_name[input_name]
+  if not (upstream and upstream.state.is_busy and view.state.is_busy) then return nil end
+  local call = view.call
+  call.busy_views = call.busy_views or {}
+  call.busy_views[upstream] = true
+  return upstream
+end
+
+local function note_gap(view, input_name, text)
+  local busy_view = lookups.note_busy_view(view, input_name)
+  if not busy_view then return end
+  local is_new_view = busy_view.last_build == nil
+  if is_new_view or not text then view.call.has_gap = true end
+end
+
+-- Returns the summary's counts of the lookups in an input, or nil outside a pass.
+local function count_lookup(call, input_name)
+  if not call.joins then return nil end
+  local counts = call.joins[input_name] or { asked = 0, found = 0 }
+  call.joins[input_name] = counts
+  counts.asked = counts.asked + 1
+  return counts
+end
+
+local function check_depth(call)
+  call.lookup_count = call.lookup_count + 1
+  if call.lookup_count % DEPTH_MAX ~= 0 then return end
+  if debug.getinfo(DEPTH_MAX, "") then fail "stack overflow" end
+end
+
+-- A failure of the store is not the row's, so the call fails even if the function catches it.
+local function raise_read_failure(call, raised)
+  local is_caused_by_function = tostring(raised):find "stack overflow"
+  if not is_caused_by_function then call.store_failure = raised end
+  error(raised, 0)
+end
+
+--- Returns one of the three methods.
+---@param call sediment.view.call
+---@param method "get"|sediment.view.edge
+---@return function
+function lookups.new_method(call, method)
+  local view, is_get = call.view, method == "get"
+  local depend_on_tuple = view.closures.depend_on_tuple
+  local depend_on_text = view.closures.depend_on_text
+
+  return function(receiver, name, ...)
+    if receiver ~= call.argument then fail("%s: call it as view:%s(...)", method, method) end
+    local input = view.with[name] or fail("%s: %s is not in `with`", method, check.shown(name))
+    local part_count = select("#", ...)
+    if part_count == 0 then fail("%s: a table and a key expected", method) end
+    if not is_get then view.has_used_extension = true end
+
+    local is_tuple = not is_get or (part_count > 1 and input.has_tuples)
+    local depend = is_tuple and depend_on_tuple or depend_on_text
+    local key = depend(name, ...)
+    local counts = count_lookup(call, name)
+    if not key then return nil end -- One of its parts is nil.
+    check_depth(call)
+
+    local read = is_get and input.read or edges.read
+    local ok, text = pcall(read, input, key, method)
+    if call.reads_views then note_gap(view, name, text) end
+    if counts and text then counts.found = counts.found + 1 end
+    if not ok then raise_read_failure(call, text) end
+    return text and input.decode(text)
+  end
+end
+
+return lookups

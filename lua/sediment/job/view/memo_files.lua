@@ -1,0 +1,58 @@
+-- Builds the table file of a memo in steps. A blank view leaves its memo without one (blank.lua),
+-- and store:kv would build it in one long call.
+local budget = require "sediment.job.view.budget"
+local check = require "sediment.base.check"
+local core = require "sediment.core"
+local errors = require "sediment.base.errors"
+local memo = require "sediment.job.view.memo"
+local steps = require "sediment.table.shared.update_steps"
+
+local memo_files = {}
+
+--- Takes one step of the build.
+---@param map any the table's file
+---@param progress table empty at first; each step updates it
+---@return "more"|"done"
+function memo_files.build_step(map, progress)
+  local status
+  status, progress.build, progress.cut = map:step(false, progress.build, progress.cut)
+  return status == steps.MORE and "more" or "done"
+end
+
+-- The outputs of the last run come first, since one of its views may have been renamed.
+local function list_topics(job)
+  local names = check.sorted_keys(job.run.storage.record.outputs)
+  for _, name in ipairs(job.plan.order) do table.insert(names, name .. memo.SUFFIX) end
+  return names
+end
+
+local function open_map(store, name)
+  local is_memo = name:sub(-#memo.SUFFIX) == memo.SUFFIX
+  local topic = is_memo and store:topic(name)
+  if not topic then return nil end
+  return errors.must(core.map_open(topic))
+end
+
+local function build(job, map)
+  local progress = {}
+  map:require_order()
+  while not map:count() and memo_files.build_step(map, progress) == "more" do
+    budget.restart_if_late(job)
+  end
+  map:close()
+end
+
+--- Builds each file that an interrupted first build has left missing. Call it before the memos are
+--- opened. It can take several runs.
+---@param job sediment.view.job
+function memo_files.build_missing(job)
+  -- An open map holds the state of its sort. It is kept with the locks, which outlive a run.
+  local open_maps = job.run.options.locks.views
+  for i, name in ipairs(list_topics(job)) do
+    open_maps[i] = open_maps[i] or open_map(job.run.options.store, name)
+    if open_maps[i] then build(job, open_maps[i]) end
+    open_maps[i] = nil
+  end
+end
+
+return memo_files

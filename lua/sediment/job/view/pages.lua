@@ -1,0 +1,82 @@
+-- Reads a range of a table's committed keys in pages, and visits those in slices.
+--
+-- A page is a flat list: the suffix of a key after the range's prefix, its value, the next suffix,
+-- and so on. A value is false if the caller must read it itself. The values are current only until
+-- the job handles another record.
+local budget = require "sediment.job.view.budget"
+local core = require "sediment.core"
+
+local pages = {}
+
+local PAGE_KEYS = 100
+local SLICE_PAGES = 10
+
+---@alias sediment.view.page (string|false)[]
+
+---@class sediment.view.range
+---@field kv table
+---@field prefix string
+---@field after? string the suffix after which a slice begins
+---@field except? table a kv; a page may omit each suffix that is a key of it
+
+-- For a table that has no current file, which the function in C needs.
+local function read_keys(range, after_key, page)
+  local length, last_key = 0, nil
+  for key in range.kv:range { prefix = range.prefix, after = after_key, limit = PAGE_KEYS } do
+    page[length + 1] = key:sub(#range.prefix + 1)
+    page[length + 2] = false
+    length, last_key = length + 2, key
+  end
+  if length < 2 * PAGE_KEYS then return length, nil end
+  return length, last_key
+end
+
+--- Fills `page` with the keys that follow `after_key`, or with the first keys of the range.
+---@param range sediment.view.range
+---@param after_key? string
+---@param page sediment.view.page
+---@return integer length
+---@return string? last_key nil at the end of the range
+function pages.read(range, after_key, page)
+  local except = range.except and range.except.source
+  local length, last_key = core.view_scan(range.kv.source, range.prefix, after_key, page, except)
+  if length then return length, last_key end
+  return read_keys(range, after_key, page)
+end
+
+--- Visits the next slice of a range. `visit` handles the key at index `first`, and maybe some later
+--- ones. It returns the index of the last key that it has handled.
+---@param job sediment.view.job
+---@param range sediment.view.range
+---@param visit fun(page: any[], first: integer, length: integer): integer
+---@return string? after the suffix to continue after, or nil at the end of the range
+function pages.visit_slice(job, range, visit)
+  local page = {}
+  local last_key = range.after and range.prefix .. range.after
+  for _ = 1, SLICE_PAGES do
+    local length
+    length, last_key = pages.read(range, last_key, page)
+    local index = 1
+    while index < length do
+      index = visit(page, index, length)
+      if budget.must_pause(job) then return page[index] end
+      index = index + 2
+    end
+    if not last_key then return nil end
+  end
+  return last_key:sub(#range.prefix + 1)
+end
+
+--- The same, but it calls `visit` with each suffix.
+---@param job sediment.view.job
+---@param range sediment.view.range
+---@param visit fun(suffix: string)
+---@return string? after
+function pages.visit_keys(job, range, visit)
+  return pages.visit_slice(job, range, function(page, index)
+    visit(page[index])
+    return index
+  end)
+end
+
+return pages

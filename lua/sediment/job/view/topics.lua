@@ -1,0 +1,121 @@
+-- Checks, creates and locks the topics of a job with views.
+local check = require "sediment.base.check"
+local core = require "sediment.core"
+local declaration = require "sediment.job.view.declaration"
+local errors = require "sediment.base.errors"
+local internal_topics = require "sediment.job.internal_topics"
+local memo = require "sediment.job.view.memo"
+local retention = require "sediment.table.rules.retention"
+local transient = require "sediment.base.transient"
+
+local must = errors.must
+
+local topics = {}
+
+local ONLY_EARLIEST = "--from: views follow from the current rows, so only earliest is possible"
+local MISSING = "input topic '%s' does not exist; the views are left as they are"
+local BUSY = "view '%s' is busy: a running job of another group has it"
+
+-- Raises if the topic has a retention, which deletes rows without a record. Only a job's first run
+-- fails for that. A later run retries, until someone has undone the change.
+local function check_retention(options, name, topic)
+  local has_none, message, code = retention.check_none(name, topic)
+  local is_later_run = options.counts ~= nil
+  if code == "policy" and is_later_run then transient.note(assert(message)) end
+  must(has_none, message, code)
+end
+
+local function find_topic(options, name)
+  return errors.unless("unknown_topic", options.store.topic, options.store, name)
+end
+
+local function check_memo(options, name)
+  if not options.store:topic(name) then return end
+  internal_topics.prepare_state(options.store, name)
+  local topic = find_topic(options, name)
+  if topic then check_retention(options, name, topic) end
+end
+
+-- A missing input is a transient failure, so a job that follows its topics waits for it.
+local function check_existing_topics(script, options)
+  local missing_input
+  for _, name in ipairs(script.reads) do
+    local is_view = script.views[name] ~= nil
+    if is_view then check_memo(options, name .. memo.SUFFIX) end
+    local topic = find_topic(options, name)
+    if topic then
+      check_retention(options, name, topic)
+    elseif not is_view then
+      missing_input = missing_input or name
+    end
+  end
+  if not missing_input then return end
+  errors.fail("unknown_topic", transient.note(MISSING:format(missing_input)))
+end
+
+local function create_views(script, store)
+  for name in pairs(script.views) do
+    if not store:topic(name) then must(store:kv(name)):close() end
+    internal_topics.prepare_state(store, name .. memo.SUFFIX)
+  end
+end
+
+--- Writes the tombstones of expired rows, since only those tell the job of an expiry.
+---@param script table
+---@param options sediment.job.options
+---@return string? failure
+function topics.sweep_expired(script, options)
+  for _, name in ipairs(script.reads) do
+    local topic = must(options.store:topic(name))
+    if must(topic:config())["key.expiry"] then
+      local _, failure = core.sweep(options.store) -- This covers all topics.
+      return failure
+    end
+  end
+  return nil
+end
+
+--- Call it before the job opens its topics. It reads its own views too, so they must exist by then.
+---@param script table
+---@param options sediment.job.options
+---@param host sediment.job.host
+function topics.prepare(script, options, host)
+  if not check.is_local(options.store) then errors.fail("unsupported", declaration.ON_CLUSTER) end
+  local from = check.keyword(options.from or "committed")
+  if from ~= "committed" and from ~= "earliest" then errors.fail("usage", ONLY_EARLIEST) end
+  check_existing_topics(script, options)
+  create_views(script, options.store)
+
+  -- A program without an event loop may end before maintenance has run.
+  if host.pace then return end
+  local failure = errors.unless("unknown_topic", topics.sweep_expired, script, options)
+  if failure then host.notify("expired rows may remain in the views: " .. failure, "warning") end
+end
+
+--- Takes a lock for each view, which keeps other groups from it until the job ends.
+---@param run sediment.job.run
+function topics.lock_views(run)
+  local options = run.options
+  options.locks.views = options.locks.views or {}
+  local locks = options.locks.views
+  for _, name in ipairs(run.script.plan.order) do
+    if not locks[name] then
+      local lock = errors.unless("busy", core.checkpoint_open, options.store, "\0view " .. name)
+      locks[name] = lock or errors.fail("busy", BUSY, name)
+    end
+  end
+end
+
+--- No record reports the rows that delete_records removes, but this sum changes.
+--- It raises `unknown_topic` if a topic was deleted.
+---@param list sediment.topic[]
+---@return number
+function topics.sum_of_log_starts(list)
+  local sum = 0
+  for _, topic in ipairs(list) do
+    for p = 0, must(topic:partitions()) - 1 do sum = sum + must(topic:earliest(p)) end
+  end
+  return sum
+end
+
+return topics

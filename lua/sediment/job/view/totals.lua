@@ -1,0 +1,73 @@
+-- The totals of the groups of `sum` and `collect`.
+--
+-- A total is a count of amounts, and their sum as high * 2^32 + low. The sum thus stays exact when
+-- it grows beyond 2^53, and is right again once it has come back. For `collect`, each amount is the
+-- size of a value.
+--
+-- The memo has the committed totals. The ledger has what has been added since, until `totals.save`.
+local failures = require "sediment.job.view.failures"
+local memo = require "sediment.job.view.memo"
+
+local totals = {}
+
+totals.BASE = 4294967296
+
+local BASE = totals.BASE
+
+--- Returns a current total.
+---@param view sediment.view
+---@param memo_key string begins with memo.GROUP or memo.TERM
+---@return integer count
+---@return integer high
+---@return integer low
+function totals.read(view, memo_key)
+  local text = view.memo:get(memo_key)
+  local count, high, low = view.ledger:pending(memo_key)
+  if not text then return count, high, low end
+
+  local saved_count, saved_high, saved_low = text:match "^(%d+) (%-?%d+) (%d+)$"
+  local is_valid = saved_count and #saved_count <= 15 and #saved_high <= 18 and #saved_low <= 10
+  if not is_valid then memo.fail() end
+  count = count + tonumber(saved_count)
+  high = high + tonumber(saved_high)
+  low = low + tonumber(saved_low)
+  if low >= BASE then return count, high + 1, low - BASE end
+  return count, high, low
+end
+
+--- Whether some row is in the group.
+---@param view sediment.view
+---@param key string
+---@return boolean
+function totals.has_group(view, key)
+  local count = totals.read(view, memo.GROUP .. key)
+  return count > 0
+end
+
+-- Moves what the ledger has added to the memo. Returns the new count.
+local function save_total(view, memo_key)
+  local count, high, low = totals.read(view, memo_key)
+  view.ledger:clear_pending(memo_key)
+  local text = count > 0 and ("%d %d %d"):format(count, high, low) or nil
+  -- group_value.lua reads the terms of one group as a range.
+  local prefix = memo_key:match "^q.*/" or ""
+  view.memo:set_in_range(prefix, memo_key:sub(#prefix + 1), text)
+  return count
+end
+
+--- Writes all changed totals to the memo, and adds to `view.due_groups` those that the next commit
+--- must publish.
+---@param view sediment.view
+function totals.save(view)
+  for _, memo_key, is_due in view.ledger.next_group, view.ledger, 0 do
+    local count = save_total(view, memo_key)
+    local group = memo_key:match "^g(.*)" -- A term is no group.
+    if group and count <= 0 then failures.set(view, failures.of_group(group), nil) end
+    if group and is_due and not view.state.has_partial_totals then
+      table.insert(view.due_groups, group)
+    end
+    view.job.pace()
+  end
+end
+
+return totals

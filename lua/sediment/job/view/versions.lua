@@ -1,0 +1,127 @@
+-- What a memo saves about the script that has built its view, and whether that still holds.
+--
+--   VERSION   the script, the logs and the group with which the last rebuild *began*
+--   COMPLETE  the kind, the script and `from` with which the last rebuild *ended*
+--   MODULES   the full digest of that script, if it has modules
+--
+-- A script is identified by a digest of its text, followed by one of its modules. Release 0.7.0
+-- computes only the first part, and would take a full digest for an edit. So once a rebuild has
+-- ended, VERSION and COMPLETE have only the first part, and MODULES has the whole.
+local check = require "sediment.base.check"
+local core = require "sediment.core"
+local memo = require "sediment.job.view.memo"
+local partitions = require "sediment.job.input.partitions"
+
+local versions = {}
+
+versions.NEW_LOGS = "a topic was recreated, or records were deleted from it"
+
+local OTHER_GROUP = "group %s last built view '%s'; only one job should have it"
+
+---@class sediment.view.version
+---@field code string the script's digest, with its modules if they are known
+---@field logs string a digest of the ids and log starts of all topics
+---@field group string
+
+---@class sediment.view.build
+---@field kind string
+---@field code string as in a version
+---@field saved_code string as COMPLETE has it
+---@field from string
+
+-- ---- reading ----
+
+local function add_modules(view_memo, code)
+  local full_code = view_memo:get(memo.MODULES) or ""
+  if memo.has_prefix(full_code, code) then return full_code end
+  return code
+end
+
+--- Returns the version with which the last rebuild began.
+---@param view_memo table a buffer or a kv
+---@return sediment.view.version?
+function versions.read(view_memo)
+  local code, logs, group = (view_memo:get(memo.VERSION) or ""):match "^(%S+) (%S+) (.*)$"
+  if not code then return nil end
+  return { code = add_modules(view_memo, code), logs = logs, group = group }
+end
+
+--- Returns the last rebuild that has ended.
+---@param view sediment.view
+---@return sediment.view.build?
+function versions.read_last_build(view)
+  local kind, code, from = (view.memo:get(memo.COMPLETE) or ""):match "(%l+) (%S+) ?(.*)"
+  if not kind then return nil end
+  return { kind = kind, code = add_modules(view.memo, code), saved_code = code, from = from }
+end
+
+local function digest_of_logs(job)
+  local parts = { { value = ("%.0f"):format(job.log_starts) } }
+  for _, topic in ipairs(job.topics) do
+    table.insert(parts, { value = partitions.topic_id(topic) })
+  end
+  return core.digest("", parts)
+end
+
+--- Whether another script has begun the last rebuild of some view.
+---@param job sediment.view.job
+---@return boolean
+function versions.has_new_script(job)
+  for _, view in ipairs(job.views) do
+    local version = versions.read(view.memo)
+    if version and version.code ~= job.plan.code then return true end
+  end
+  return false
+end
+
+--- Returns why the view must be rebuilt, or nil if its memo shows no reason.
+---@param view sediment.view
+---@return string?
+function versions.find_rebuild_reason(view)
+  local job, version = view.job, versions.read(view.memo)
+  if not version then return ("view '%s' has not been built"):format(view.name) end
+  if version.group ~= job.run.options.group then return "another group has built the views" end
+  if version.code ~= job.plan.code then return "the script has changed" end
+  if version.logs ~= digest_of_logs(job) then return versions.NEW_LOGS end
+  if not job.plan.is_known then return "a script without a file or a schema may have changed" end
+  return nil
+end
+
+---@param view sediment.view
+function versions.warn_of_other_group(view)
+  local run, version = view.job.run, versions.read(view.memo)
+  if not version or version.group == run.options.group then return end
+  run.notify(OTHER_GROUP:format(check.shown(version.group), view.name), "warning")
+end
+
+-- ---- writing ----
+
+--- Call it when a rebuild begins.
+---@param view sediment.view
+function versions.save(view)
+  local job = view.job
+  local fields = { job.plan.code, digest_of_logs(job), job.run.options.group }
+  view.memo:set(memo.VERSION, table.concat(fields, " "))
+end
+
+---@param view sediment.view
+---@param build { kind: string, code: string, from: string }
+function versions.save_last_build(view, build)
+  view.memo:set(memo.COMPLETE, build.kind .. " " .. build.code .. " " .. build.from)
+end
+
+--- Call it when the rebuilds of all views have ended.
+---@param view sediment.view
+function versions.complete(view)
+  local plan = view.job.plan
+  versions.save_last_build(view, { kind = view.kind, code = plan.text_code, from = view.from.name })
+  local has_or_had_modules = plan.modules or view.memo:get(memo.MODULES)
+  if not has_or_had_modules then return end
+
+  view.memo:set(memo.MODULES, plan.modules and plan.code)
+  local version = view.memo:get(memo.VERSION)
+  local without_modules = version and version:gsub("^%S+", plan.text_code)
+  view.memo:set(memo.VERSION, without_modules)
+end
+
+return versions
