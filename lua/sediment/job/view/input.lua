@@ -108,12 +108,13 @@ end
 ---@param key string
 ---@return string?
 function Input:read(key)
+  local kv = self.kv
   -- The read in C returns false for a row with a deadline, and for a table without a current file.
   ---@type any
-  local text = not self.commit_rows and read_in_c(nil, self.kv.source, key)
+  local text = not self.commit_rows and read_in_c(nil, kv.source, key)
   local may_have_deadline = text == false
-  if may_have_deadline then text = (self.commit_rows or self.kv):get(key) end
-  if not self:uses_file() then self.has_left_file = true end
+  if may_have_deadline then text = (self.commit_rows or kv):get(key) end
+  if kv.source ~= kv.map then self.has_left_file = true end
   if not text then return nil end
 
   if self.format and self.format.fetch then must(self.format.fetch(text)) end

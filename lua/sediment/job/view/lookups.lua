@@ -33,18 +33,13 @@ local function note_gap(view, input_name, text)
   if is_new_view or not text then view.call.has_gap = true end
 end
 
--- Returns the summary's counts of the lookups in an input, or nil outside a pass.
-local function count_lookup(call, input_name)
-  if not call.joins then return nil end
-  local counts = call.joins[input_name] or { asked = 0, found = 0 }
-  call.joins[input_name] = counts
-  counts.asked = counts.asked + 1
-  return counts
+-- Adds the summary's counts for the lookups in an input, and returns them.
+local function add_counts(joins, input_name)
+  joins[input_name] = { asked = 0, found = 0 }
+  return joins[input_name]
 end
 
-local function check_depth(call)
-  call.lookup_count = call.lookup_count + 1
-  if call.lookup_count % DEPTH_MAX ~= 0 then return end
+local function check_depth()
   if debug.getinfo(DEPTH_MAX, "") then fail "stack overflow" end
 end
 
@@ -74,9 +69,13 @@ function lookups.new_method(call, method)
     local is_tuple = not is_get or (part_count > 1 and input.has_tuples)
     local depend = is_tuple and depend_on_tuple or depend_on_text
     local key = depend(name, ...)
-    local counts = count_lookup(call, name)
+
+    local joins = call.joins -- It is nil outside a pass.
+    local counts = joins and (joins[name] or add_counts(joins, name))
+    if counts then counts.asked = counts.asked + 1 end
     if not key then return nil end -- One of its parts is nil.
-    check_depth(call)
+    call.lookup_count = call.lookup_count + 1
+    if call.lookup_count % DEPTH_MAX == 0 then check_depth() end
 
     local read = is_get and input.read or edges.read
     local ok, text = pcall(read, input, key, method)
