@@ -21,6 +21,15 @@ describe("an amount", function()
     fixture.cleanup()
   end)
 
+  it("that is rejected is shown with the digits that it has", function()
+    local amounts = { a = 22.989769282, b = 1e13 + 1 / 3 }
+    put("rows", { a = "a", b = "b" })
+    fixture.build(sum_of(2, function(key) return amounts[key] end))
+    local failures = fixture.failures "v"
+    assert.matches("got 22.989769282$", failures["row/a"])
+    assert.matches("got 10000000000000.334$", failures["row/b"])
+  end)
+
   for decimals, cases in pairs {
     [false] = {
       { "14.00", "14" }, { 19.99 * 100, "1999" }, { "-007", "-7" }, { "1e3", "1000" },

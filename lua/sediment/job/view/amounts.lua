@@ -66,9 +66,18 @@ local function advice_for(amount, decimals)
   return ""
 end
 
+-- A number gets as many digits as it needs, since the last one may be what is wrong with it.
+local function show(amount)
+  if type(amount) ~= "number" then return check.shown(amount) end
+  for _, format in ipairs { "%.15g", "%.16g" } do
+    local text = format:format(amount)
+    if tonumber(text) == amount then return text end
+  end
+  return ("%.17g"):format(amount)
+end
+
 local function reject(amount, decimals)
-  local shown = type(amount) == "number" and ("%.17g"):format(amount) or check.shown(amount)
-  shown = shown .. advice_for(amount, decimals)
+  local shown = show(amount) .. advice_for(amount, decimals)
   if decimals == 0 then error(BAD_INTEGER:format(shown), 0) end
   error(BAD_DECIMAL:format(DIGITS_MAX - decimals, decimals, shown), 0)
 end
