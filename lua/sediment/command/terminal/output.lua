@@ -112,7 +112,12 @@ if rawget(_G, "jit") then rawget(_G, "jit").off(flush) end
 local function drain(file)
   if not unflushed[file] then return end
   unflushed[file] = nil
-  if io.type(file) == "file" then flush(file) end
+  if io.type(file) ~= "file" then return end
+  flush(file)
+  if file == stdout or file == stderr then return end
+  -- With a line buffer, glibc reports success for a write that has failed.
+  local has_failed = require("sediment.core").take_stream_error(file)
+  if has_failed then checked(file, nil, "an earlier write has failed") end
 end
 
 --- Wraps a function that flushes implicitly, which would hide the failure.
