@@ -2,36 +2,57 @@
 -- find nothing. The script gets versions of those that use the proxy's metamethods.
 local raw_access = {}
 
--- The program may replace these globals at any time, as lua-compat53 does.
-local globals = _G
+local rawequal = rawequal
 
----@param env table the script's globals
----@param proxy table with a metamethod `__pairs`
-function raw_access.forward(env, proxy)
-  local all_fields = getmetatable(proxy).__pairs
-  local next_field = all_fields(proxy)
+-- By name: given the program's function and the proxy, each returns the script's function.
+local WRAPPERS = {}
 
-  rawset(env, "next", function(object, previous)
+function WRAPPERS.next(original, proxy)
+  local next_field = getmetatable(proxy).__pairs(proxy)
+  return function(object, previous)
     if rawequal(object, proxy) then return next_field(proxy, previous) end
-    return globals.next(object, previous)
-  end)
+    return original(object, previous)
+  end
+end
 
-  rawset(env, "rawget", function(object, name)
+function WRAPPERS.rawget(original, proxy)
+  return function(object, name)
     if rawequal(object, proxy) then return proxy[name] end
-    return globals.rawget(object, name)
-  end)
+    return original(object, name)
+  end
+end
 
-  rawset(env, "rawset", function(object, name, value)
-    if not rawequal(object, proxy) then return globals.rawset(object, name, value) end
+function WRAPPERS.rawset(original, proxy)
+  return function(object, name, value)
+    if not rawequal(object, proxy) then return original(object, name, value) end
     proxy[name] = value
     return proxy
-  end)
+  end
+end
 
-  if _VERSION ~= "Lua 5.1" then return end
-  rawset(env, "pairs", function(object) -- LuaJIT usually ignores __pairs.
-    if rawequal(object, proxy) then return all_fields(proxy) end
-    return globals.pairs(object)
-  end)
+if _VERSION == "Lua 5.1" then -- LuaJIT usually ignores __pairs.
+  function WRAPPERS.pairs(original, proxy)
+    return function(object)
+      if rawequal(object, proxy) then return getmetatable(proxy).__pairs(proxy) end
+      return original(object)
+    end
+  end
+end
+
+--- Wraps each of those functions when the script reads its global. The program or the script may
+--- replace one at any time, as lua-compat53 does.
+---@param env table the script's globals, which forward to the program's
+---@param proxy table with a metamethod `__pairs`
+function raw_access.forward(env, proxy)
+  local globals, wrapped, wrappers = _G, {}, {}
+  getmetatable(env).__index = function(_, name)
+    local value = globals[name]
+    if not WRAPPERS[name] or type(value) ~= "function" then return value end
+    if wrapped[name] ~= value then
+      wrapped[name], wrappers[name] = value, WRAPPERS[name](value, proxy)
+    end
+    return wrappers[name]
+  end
 end
 
 return raw_access
