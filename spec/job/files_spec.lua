@@ -145,15 +145,65 @@ describe("a script file of store:job", function()
     fixture.fails("io", 'would retry if .* mode "a"', path)
   end)
 
-  it("commits no record whose checked write has failed in a hot loop", function()
+  -- LuaJIT compiles the function, and compiled code does not see that its write has failed.
+  for title, script in pairs {
+    ["in a hot loop"] = {},
+    ["with tables"] = { fields = "tables = { n = {} }," },
+    ["with dead letters"] = { fields = "dead_letter = 'dead'," },
+    ["before a close"] = { fields = "on_commit = function() out:close() end," },
+    ["with a line buffer"] = { top_level = "out:setvbuf 'line'" },
+  } do
+    it("commits no record whose output a failed write has dropped, " .. title, function()
+      for n = 4, 900 do assert(input:append(nil, ("%020d"):format(n))) end
+      fill_disk()
+      local export = "on_record = function(r) assert(out:write(r.value, '\\n')) end"
+      local top_level = "local out = io.open(PATH, 'a') " .. (script.top_level or "")
+      local job = start(write(top_level, (script.fields or "") .. export))
+      repeat job:run(5) until job:stats().error
+      assert.equal(0, committed())
+      free_disk()
+      job:wait(60000)
+      job:close()
+      local has_all = committed() == 0 or select(2, exported():gsub("\n", "")) >= 890
+      assert.is_true(has_all)
+    end)
+  end
+
+  it("sees the failure of its own flush in a hot loop", function()
     for n = 4, 1000 do assert(input:append(nil, tostring(n))) end
     fill_disk()
-    local export = [[commit_every = 5000, on_record = function(r)
-      assert(out:write(r.value:sub(4)))
-      assert(out:flush())
-    end]]
+    local export = "on_record = function(r) out:write(r.value:sub(4)) assert(out:flush()) end"
     fixture.fails("script", "No space", write("local out = io.open(PATH, 'a')", export))
-    assert.equal(0, committed())
+    assert.equal(999, committed())
+  end)
+
+  it("has a job with tables wait if only its on_commit writes", function()
+    fill_disk()
+    local fields = [[tables = { n = {} }, on_record = function() OUT = OUT + 1 end,
+      on_commit = function() if OUT > 0 then out:write "x" end end]]
+    local job = start(write("OUT = 0 local out = io.open(PATH, 'w')", fields))
+    assert.matches("No space", await_retry(job))
+    assert(job:run(50))
+    assert.same({ 3, 0, "retrying" }, { rawget(_G, "OUT"), committed(), job:stats().state })
+  end)
+
+  it("holds up no later job after it was closed on a full disk", function()
+    fill_disk()
+    local path = write("local out = io.open(OUT or PATH, 'a')", EXPORT)
+    local job = start(path)
+    await_retry(job)
+    assert(job:close())
+    rawset(_G, "OUT", directory .. "other")
+    assert(start(path):wait(60000))
+    assert.equal("123", disk.read(directory .. "other"))
+  end)
+
+  it("may wrap pairs itself", function()
+    local before = pairs
+    finally(function() rawset(_G, "pairs", before) end)
+    local wrap = "local inner = pairs function pairs(t) return inner(t) end "
+    start(write(wrap .. "for name in pairs(io) do OUT = name end", EXPORT))
+    assert.is_not_nil(io[rawget(_G, "OUT")])
   end)
 
   it("uses the program's present pairs", function()
@@ -170,7 +220,7 @@ describe("a script file of store:job", function()
     local export = "on_record = function(r) out:write(r.value) out:flush() end"
     local stats = assert(fixture.drain(write("local out = io.open(PATH, 'a')", export)))
     assert.same({ 3, 1 }, { committed(), #stats.warnings })
-    assert.matches("dropped any buffered output", stats.warnings[1])
+    assert.matches("the job commits its record", stats.warnings[1])
   end)
 
   it("closes the files that a failed call of on_batch has dropped", function()
@@ -186,7 +236,7 @@ describe("a script file of store:job", function()
 
   it("commits no earlier record after it has failed on a write", function()
     fill_disk()
-    local export = "on_record = function(r) assert(out:write(r.value:rep(r.offset * 9000))) end"
+    local export = "on_record = function(r) assert(out:write(('.'):rep(1 + r.offset * 9000))) end"
     fixture.fails("script", "No space", write("local out = io.open(PATH, 'a')", export))
     assert.equal(0, committed())
   end)

@@ -7,25 +7,28 @@
 #include "lua/local.h"
 #include "os/user_file.h"
 
-/* core.take_stream_error(open file) -> whether a call has failed since the last time, and whether
-** the file has a buffer. In LuaJIT the file may have another metatable, so only the caller can
-** check its type. */
+/* core.take_stream_error(open file) -> whether a call has failed since the last time, the mode
+** of its buffer as for setvbuf, and whether that holds output. In LuaJIT the file may have another
+** metatable, so only the caller can check its type. */
 static int take_stream_error(lua_State *L) {
   luaL_checktype(L, 1, LUA_TUSERDATA);
   FILE *stream = *(FILE **)lua_touserdata(L, 1);
   bool has_failed = ferror(stream);
   if (has_failed) clearerr(stream);
   lua_pushboolean(L, has_failed);
-  lua_pushboolean(L, __fbufsize(stream) > 1);
-  return 2;
+  bool has_buffer = __fbufsize(stream) > 1;
+  lua_pushstring(L, !has_buffer ? "no" : __flbf(stream) ? "line" : "full");
+  lua_pushboolean(L, __fpending(stream) > 0);
+  return 3;
 }
 
-/* core.check_stream_space(open file, path) -> a message if the disk has no space for its buffer */
+/* core.check_stream_space(open file, path, more bytes)
+**   -> a message if the disk has no space for the file's buffer and that many more */
 static int check_stream_space(lua_State *L) {
   luaL_checktype(L, 1, LUA_TUSERDATA);
   FILE *stream = *(FILE **)lua_touserdata(L, 1);
   const char *path = luaL_checkstring(L, 2);
-  size_t size = __fpending(stream);
+  size_t size = __fpending(stream) + (size_t)luaL_checkinteger(L, 3);
   if (size == 0 || !sdm_user_file_lacks_space(fileno(stream), path, size)) return 0;
   lua_pushstring(L, strerror(ENOSPC));
   return 1;

@@ -8,6 +8,12 @@ local must = errors.must
 
 local schedule = {}
 
+--- Lets the host check the script's files. Call it after each call of one of its functions.
+---@param run sediment.job.run
+function schedule.check_call(run)
+  if run.host.check_call then run.host.check_call() end
+end
+
 --- Calls a function of the script. What a failed hook has left half done must not be committed.
 ---@param run sediment.job.run
 ---@param name string
@@ -17,6 +23,7 @@ function schedule.call_hook(run, name, argument, consequence)
   if not run.script[name] then return end
   run.batch:renew()
   local failure, is_lasting = run.script:try(run.script[name], run.state, argument)
+  schedule.check_call(run)
   if not failure then return end
   -- It has succeeded before, so it may lack the disk or the descriptors that the last run lacked.
   if is_lasting and name == "init" and run.recovers_at and not run.is_cluster then
@@ -37,13 +44,13 @@ end
 -- ---- a full disk ----
 --
 -- While the script's files cannot be flushed, the run keeps their buffers and waits. It waits
--- between two steps if it can, because there even a run with an outbox is intact.
+-- between two records, because there even a run with an outbox is intact.
 
 local function find_full_disk(run)
   return run.host.find_full_disk and run.host.find_full_disk()
 end
 
---- Raises a transient failure while the disk of the script's files is full. Call it between steps.
+--- Raises a transient failure while the disk of the script's files is full.
 ---@param run sediment.job.run
 function schedule.require_space(run)
   local problem = find_full_disk(run)
@@ -51,9 +58,14 @@ function schedule.require_space(run)
   if problem then errors.fail("io", transient.note(problem)) end
 end
 
--- Within a step, only a run without an outbox or a checkpoint can continue after a failure.
-local function require_space_within_step(run)
-  if not run.storage then schedule.require_space(run) end
+--- Whether the run's last failure was a wait for space, and the disk has some by now.
+---@param run sediment.job.run
+---@return boolean
+function schedule.has_found_space(run) return run.space == "awaited" and not find_full_disk(run) end
+
+-- A run with an outbox or a checkpoint can wait only in a commit that `commit_at_rest` has begun.
+local function require_space_if_intact(run)
+  if not run.storage or run.is_at_rest then schedule.require_space(run) end
 end
 
 -- ---- commits ----
@@ -65,12 +77,12 @@ function schedule.write_out(run, is_last)
   if run.options.group or is_last then must(run.host.confirm_appends()) end
   if run.output then run.output:deliver() end
   for _, queue in pairs(run.letter_queues) do queue:flush() end
-  require_space_within_step(run)
+  require_space_if_intact(run)
   must(run.host.flush_output())
 end
 
 local function call_on_commit(run)
-  require_space_within_step(run) -- Each attempt would otherwise call it again.
+  require_space_if_intact(run) -- Each attempt would otherwise call it again.
   local function hook() schedule.call_hook(run, "on_commit", run.script_store) end
   if run.output then run.output:flush(hook) else hook() end
   schedule.note_change(run)
@@ -91,9 +103,17 @@ function schedule.commit(run, is_last)
     committer.commit(run)
   end
   run.handled, run.since, run.changed, run.commit_at = {}, 0, false, nil
-  run.unfinished, run.committed_tick_at = nil, run.tick_at
+  run.unfinished, run.is_at_rest, run.committed_tick_at = nil, nil, run.tick_at
   for name, count in pairs(run.counts) do run.committed[name] = count end
   return true
+end
+
+--- For a commit between two records, which can be left and repeated later.
+---@param run sediment.job.run
+---@return boolean is_committed
+function schedule.commit_at_rest(run)
+  run.is_at_rest = true
+  return schedule.commit(run)
 end
 
 ---@param run sediment.job.run
@@ -103,7 +123,7 @@ function schedule.commit_if_affordable(run)
     run.space = "lacking"
     return false
   end
-  if not run.storage or run.storage:may_commit() then return schedule.commit(run) end
+  if not run.storage or run.storage:may_commit() then return schedule.commit_at_rest(run) end
   must(run.host.flush_output())
   return false
 end

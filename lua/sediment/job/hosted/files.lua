@@ -9,11 +9,12 @@ local core = require "sediment.core"
 local file_failure = require "sediment.base.file_failure"
 local transient = require "sediment.base.transient"
 
-local io_type, default_output, jit = io.type, io.output, package.loaded.jit
+local io_type, default_output = io.type, io.output
 local EARLIER_WRITE = file_failure.of_write "an earlier write has failed"
-local BUFFER_DROPPED = "a write to a file that the script opened has failed, and has dropped " ..
-  'any buffered output of earlier records; check each write, or call file:setvbuf "no"'
+local OWN_OUTPUT_DROPPED = "a write to a file that the script opened has failed, and the job " ..
+  'commits its record; check each write, after file:setvbuf "no"'
 local NO_RETRY = '; the job would retry if the script opened its files in the mode "a"'
+local TRACKED_MAX = 16 -- Each tracked file is checked after each call of the script.
 
 --- What all jobs of a script have in common.
 ---@class sediment.job.opened_files
@@ -23,8 +24,9 @@ local NO_RETRY = '; the job would retry if the script opened its files in the mo
 ---@field watched table<file*, true> the files during such calls; none is collected meanwhile
 ---@field failures integer
 ---@field last_failure? string
----@field has_dropped_buffer? boolean outside `on_batch`, since the last flush
----@field has_hidden_failure? boolean a write has failed while the script may have been compiled
+---@field tracked table<file*, "empty"|"filled"> their buffers, after the last call of the script
+---@field has_lost_output table<file*, true> since the last flush
+---@field has_dropped_own_output? boolean a call of the script has, since the last flush
 ---@field has_opened? boolean a file, since the last call of `on_batch` began
 ---@field truncates? boolean it has opened an output that a new run might empty
 
@@ -32,6 +34,7 @@ local NO_RETRY = '; the job would retry if the script opened its files in the mo
 ---@class sediment.job.files
 ---@field opened sediment.job.opened_files
 ---@field known_failures integer those that no longer concern the job
+---@field may_be_used? boolean the script mentions `io`; otherwise its calls need no check
 ---@field has_warned? boolean
 local Files = {}
 Files.__index = Files
@@ -43,7 +46,8 @@ local function weak_set() return setmetatable({}, { __mode = "k" }) end
 
 local function opened_by(path)
   by_script[path] = by_script[path] or {
-    is_writable = weak_set(), paths = weak_set(), callers = weak_set(), watched = {}, failures = 0,
+    is_writable = weak_set(), paths = weak_set(), tracked = weak_set(), callers = weak_set(),
+    has_lost_output = weak_set(), watched = {}, failures = 0,
   }
   return by_script[path]
 end
@@ -62,11 +66,20 @@ local function watch(opened, file)
   end)
 end
 
+local function track(opened, file)
+  local count = 0
+  for other in pairs(opened.tracked) do
+    if io_type(other) == "file" then count = count + 1 else opened.tracked[other] = nil end
+  end
+  if count < TRACKED_MAX then opened.tracked[file] = "empty" end
+end
+
 -- Passes the results of opening a file through.
 local function note_file(opened, path, mode, file, ...)
   if io_type(file) == "file" then
     opened.paths[file] = path
     opened.is_writable[file] = type(mode) == "string" and mode:find "[wa+]" ~= nil
+    if opened.is_writable[file] then track(opened, file) end
     opened.has_opened = true
     if next(opened.callers) then watch(opened, file) end
   end
@@ -103,7 +116,7 @@ function WRAPPERS.output(opened, output)
   return function(...)
     if type((...)) ~= "string" then return output(...) end
     opened.truncates = true
-    return note_file(opened, nil, "w", output(...))
+    return note_file(opened, (...), "w", output(...))
   end
 end
 
@@ -139,27 +152,40 @@ function Files:library(original)
   return setmetatable({}, { __index = index, __newindex = assign, __pairs = all_fields })
 end
 
--- Outside `on_batch`, a failed write is for the script to check, and it may have handled it. But
--- code that LuaJIT has compiled repeats a failed write, which succeeds once the buffer is dropped.
-local function take_earlier_failure(opened, file)
-  local has_failed, has_buffer = core.take_stream_error(file)
+-- A failed write drops the file's buffer. If that held only the output of the failed call, the
+-- script may have handled the failure. It cannot restore the output of earlier calls, though. Nor
+-- can it handle the failure of a line buffer, for which glibc reports success.
+local function check_file(opened, file)
+  local has_failed, buffer_mode, is_filled = core.take_stream_error(file)
+  local was_empty = opened.tracked[file] == "empty"
+  if opened.tracked[file] then opened.tracked[file] = is_filled and "filled" or "empty" end
   if not has_failed then return end
   if opened.watched[file] then return note_failure(opened, EARLIER_WRITE) end
-  if not (opened.is_writable[file] and has_buffer) then return end
-  local may_be_compiled = jit and jit.status() and not opened.has_hidden_failure
-  if may_be_compiled then
-    opened.has_hidden_failure = true
-    return note_failure(opened, EARLIER_WRITE)
+  if not opened.is_writable[file] or buffer_mode == "no" then return end
+  if was_empty and buffer_mode == "full" then
+    opened.has_dropped_own_output = true
+    return
   end
-  opened.has_dropped_buffer = true
+  opened.has_lost_output[file] = true
+  note_failure(opened, EARLIER_WRITE)
+end
+
+--- Call it after each call of one of the script's functions.
+function Files:check_call()
+  local opened = self.opened
+  for file in pairs(opened.tracked) do
+    if io_type(file) == "file" then check_file(opened, file) else opened.tracked[file] = nil end
+  end
 end
 
 -- Compiled code repeats a flush that has failed, so its result does not show that.
 local function flush_file(opened, file)
-  take_earlier_failure(opened, file)
+  check_file(opened, file)
   if not opened.is_writable[file] then return end
   local _, reason = file:flush()
   if core.take_stream_error(file) then note_failure(opened, file_failure.of_write(reason)) end
+  opened.tracked[file] = opened.tracked[file] and "empty"
+  opened.has_lost_output[file] = nil
 end
 
 local function flush_all(opened)
@@ -172,28 +198,18 @@ end
 ---@return boolean
 function Files:has_failed() return self.opened.failures > self.known_failures end
 
---- Whether a write of the script has failed since the last flush, and has dropped a buffer.
----@return boolean
-function Files:has_failed_write()
-  flush_all(self.opened)
-  return self.opened.has_dropped_buffer == true or self:has_failed()
-end
-
 --- Returns a message if the disk has no space for the buffer of a file. A flush would then drop
---- that buffer, and only a new run could write it again.
+--- that buffer, and only a new run could write it again. Such a run waits for space too.
 ---@return string?
 function Files:find_full_disk()
   local opened = self.opened
   for file, path in pairs(opened.paths) do
     local is_output = io_type(file) == "file" and opened.is_writable[file]
-    local reason = is_output and core.check_stream_space(file, path)
+    local more_bytes = opened.has_lost_output[file] and 1 or 0
+    local reason = is_output and core.check_stream_space(file, path, more_bytes)
     if reason then return file_failure.of_write(reason) end
   end
 end
-
---- Whether LuaJIT must no longer compile the script, so that it sees the failures of its writes.
----@return boolean
-function Files:needs_interpreter() return self.opened.has_hidden_failure == true end
 
 --- Once a flush has failed, it fails until `forget_failures`. A failure is transient, unless a new
 --- run would empty a file that has committed output.
@@ -202,11 +218,11 @@ function Files:needs_interpreter() return self.opened.has_hidden_failure == true
 function Files:flush(notify)
   local opened = self.opened
   flush_all(opened)
-  if opened.has_dropped_buffer and notify and not self.has_warned then
+  if opened.has_dropped_own_output and notify and not self.has_warned then
     self.has_warned = true
-    notify(BUFFER_DROPPED, "warning")
+    notify(OWN_OUTPUT_DROPPED, "warning")
   end
-  opened.has_dropped_buffer = false
+  opened.has_dropped_own_output = false
   if not self:has_failed() then return true end
   if opened.truncates then return nil, opened.last_failure .. NO_RETRY, "io" end
   return transient.fail(assert(opened.last_failure), "io")

@@ -39,7 +39,9 @@ end
 local function watch_files(host, files)
   function host.flush_output() return files:flush(host.notify) end
   function host.find_full_disk() return files:find_full_disk() end
-  function host.has_failed_write() return files:has_failed_write() end
+  if files.may_be_used then
+    function host.check_call() files:check_call() end
+  end
   function host.has_lost_output() return files:has_failed() end
   function host.begin_call() files:begin_call() end
   function host.end_call(has_failed) return files:end_call(has_failed) end

@@ -33,6 +33,10 @@ local function compile(path)
   if type(program_io) == "table" then
     file:set_library("io", Files.new(path):library(program_io))
   end
+  -- Code that LuaJIT has compiled repeats a failed flush, which then succeeds without the data.
+  -- Only in `on_batch` does the job itself treat that as a failure.
+  local may_flush = file:mentions "io" and file:mentions "flush"
+  if may_flush and not file:mentions "on_batch" then file:disable_compiler() end
   return (setmetatable({ path = path, file = file }, Compiled))
 end
 
@@ -56,19 +60,14 @@ local function take_table(given, chunk, read_configs, version)
   return script or usage.reject("job", 1, assert(problem))
 end
 
-local function evaluate(file, files)
-  if files:needs_interpreter() then file:disable_compiler() end
-  return file:evaluate()
-end
-
 local function take_compiled(compiled, read_configs)
   local file, files = compiled.file, Files.new(compiled.path)
-  local given, why = evaluate(file, files)
+  local given, why = file:evaluate()
   if not given then return nil, why, "script" end
   local script = take_table(given, file.chunk, read_configs, file.version)
-  script.files = files
+  script.files, files.may_be_used = files, file:mentions "io"
   function script.reload()
-    local fresh, problem = evaluate(file, files)
+    local fresh, problem = file:evaluate()
     if not fresh then return nil, problem end
     return new_script(fresh, file.chunk, read_configs, file.version)
   end
