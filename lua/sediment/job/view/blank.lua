@@ -1,9 +1,11 @@
 -- Makes a job's very first build fast.
 --
--- A view is *blank* while it began this run empty, and only the visits of its rows have written to
--- it. No row then has old results, so nothing is looked up in the memo. The memo is written only to
--- its log, and gets its table's file by one sort at the end. Any change would end that, so new
--- records wait meanwhile. Blankness is never saved: a build that is resumed is an ordinary one.
+-- In a first build, each view starts out *blank*: it is empty, and so is its memo. The phase `rows`
+-- then visits each row exactly once, so no row has old results, and the job never reads the memo.
+-- It therefore appends only to the memo's log, and builds the memo's table by one sort at the end.
+--
+-- A change would have to read the memo, so new records wait while a blank view is being filled.
+-- Blankness is never saved. If the build is interrupted, the next run continues it as usual.
 local budget = require "sediment.job.view.budget"
 local core = require "sediment.core"
 local ends = require "sediment.job.input.ends"
@@ -14,16 +16,20 @@ local blank = {}
 local SORT_STEPS = 30 -- in one slice
 local TOTALS_BYTES_MAX = 16 * 1024 * 1024 -- about 130,000 groups
 
--- These limit the room that is reserved in the view's file. The later rows may have no results, so
--- it grows at most by this factor at a time, and its spare slots take at most 2% of the free disk.
+-- The view's file is sized for the keys that all rows are expected to give. The later rows may give
+-- none, so the estimate is at most this many times the keys so far.
 local GROWTH_MAX = 64
+
+-- With one key for this many free bytes, unused room takes at most 2% of the free disk space.
 local DISK_BYTES_PER_KEY = 1000
 
 --- Whether the view is blank, and its pass has begun.
 ---@param view sediment.view
 ---@return boolean
 function blank.is_filling(view)
-  return view.is_blank and (view.after ~= nil or view.has_visited_rows)
+  local is_in_first_phase = view.after ~= nil
+  local is_past_first_phase = view.has_visited_rows
+  return view.is_blank and (is_in_first_phase or is_past_first_phase)
 end
 
 --- Call it before anything but the visits of the phase `rows` writes to the view.

@@ -153,10 +153,11 @@ end
 ---@param cause sediment.view.cause
 function change_outcome.note_for_readers(view, key, cause)
   local job = view.job
-  local readers_may_have_rows = job.was_complete or job.edit or job.has_all_records
-  if view.has_unbuilt_reader and readers_may_have_rows then
-    scans.add_key(view, memo.CHANGED, key, cause)
-  end
+  if not view.has_unbuilt_reader then return end
+  -- In a job's first build the readers are still empty, so they have no results to update. A job
+  -- that was complete once, has been edited, or has resumed at old positions is past that build.
+  local is_past_first_build = job.was_complete or job.edit or job.has_all_records
+  if is_past_first_build then scans.add_key(view, memo.CHANGED, key, cause) end
 end
 
 return change_outcome

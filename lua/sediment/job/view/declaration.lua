@@ -136,8 +136,9 @@ end
 
 -- ---- the plan ----
 
--- The depth of a view is the length of the longest chain of views that ends in it. A view has this
--- depth while its inputs are being sorted, so only a cycle can get it as a result.
+-- The depth of a view is the length of the longest chain of views that ends in it. While a view's
+-- inputs are being sorted, its depth is set to CYCLE. If one of them leads back to that view, the
+-- infinite depth spreads to the result.
 local CYCLE = math.huge
 
 -- Appends a view to `order`, after the views that it reads. Returns its depth.
@@ -183,7 +184,8 @@ local function new_plan(script, order, depth, version)
   }
 end
 
--- To the rest of job/, the script is one with tables that reads its inputs and its own views.
+-- These fields make the rest of job/ treat the script as an ordinary exactly-once job. Its topics
+-- are the inputs and the views themselves.
 local function set_implied_fields(script, plan, topic_names)
   script.from = topic_names
   script.on_record = error -- It is never called, because records.lua takes the records.

@@ -70,7 +70,7 @@ end
 -- ---- sum ----
 --
 -- An amount with decimals or a name is added to a *term*: a total of its own, for that group, those
--- decimals and that name. In the group's total it only counts.
+-- decimals and that name. Such an amount raises the count of the group's total, but not its sum.
 
 ---@class sediment.view.total
 ---@field count integer

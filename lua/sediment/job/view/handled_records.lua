@@ -8,7 +8,8 @@ local ends = require "sediment.job.input.ends"
 ---@class sediment.view.handled_records
 ---@field topic sediment.topic
 ---@field positions table<integer, integer> by partition: all earlier records are handled
----@field commit? { ends_before: table<integer, integer>, count: integer } one that is not examined
+---@field commit? { ends_before: table<integer, integer>, count: integer } the last commit, until
+--- examine_last_commit has looked at it
 local HandledRecords = {}
 HandledRecords.__index = HandledRecords
 
@@ -45,7 +46,8 @@ function HandledRecords:expect_writes(count)
   self.commit = { ends_before = ends.of_topic(self.topic), count = count }
 end
 
---- Returns the first offset that the job has yet to handle.
+--- Returns the first offset that the job has yet to handle. The first call after a commit also
+--- finds out whether that commit has moved it.
 ---@param p integer
 ---@return integer
 function HandledRecords:first_unhandled(p)

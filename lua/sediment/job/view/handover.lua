@@ -1,4 +1,4 @@
--- Lets `sediment run` take over a group from a program whose edit has failed.
+-- Lets `sediment run` take over a consumer group from a program whose edit has failed.
 --
 -- A job of store:job keeps running after a failed edit, and so keeps its group. A run of the
 -- command may be able to end the failure. It asks for the group by holding a lock until it ends,
@@ -21,7 +21,8 @@ local function try_request_lock(options)
   return try_lock(options.store, "\0yield " .. options.group)
 end
 
---- For the program's job. Whether a run of the command is asking for the group.
+--- For the program's job. Whether a run of the command is asking for the consumer group. The only
+--- way to test a lock is to take it briefly.
 ---@param options sediment.job.options
 ---@return boolean
 function handover.is_requested(options)

@@ -25,7 +25,7 @@ local must, read_in_c = errors.must, core.view_read
 ---@field has_tuples boolean a key of several parts is a tuple
 ---@field has_expiry boolean expired rows get tombstones
 ---@field has_read_deadline boolean since the last commit, although the input lacks `has_expiry`
----@field has_left_file boolean a read may have returned a version that the table's file lacks
+---@field may_differ_from_file boolean some read may not have returned what the table's file has
 ---@field edge_cache? sediment.view.edge_cache
 ---@field recent_keys? sediment.view.recent_keys
 local Input = {}
@@ -72,7 +72,7 @@ function Input.open(job, name, format)
     has_tuples = has_tuples(declared_views, name),
     has_expiry = is_view or must(topic:config())["key.expiry"],
     has_read_deadline = false,
-    has_left_file = false,
+    may_differ_from_file = false,
   }, Input)
   if is_view or (format and format.name == "json") then
     self.decode = job.decode
@@ -103,8 +103,8 @@ end
 
 --- Returns a row's text, after fetching any schema that `decode` needs for it.
 ---
---- A read also notes two facts for later: `has_read_deadline` for `secure`, and `has_left_file`
---- for repeats.lua.
+--- A read also notes two facts for later: `has_read_deadline` for `secure`, and
+--- `may_differ_from_file` for repeats.lua.
 ---@param key string
 ---@return string?
 function Input:read(key)
@@ -114,7 +114,7 @@ function Input:read(key)
   local text = not self.commit_rows and read_in_c(nil, kv.source, key)
   local may_have_deadline = text == false
   if may_have_deadline then text = (self.commit_rows or kv):get(key) end
-  if kv.source ~= kv.map then self.has_left_file = true end
+  if kv.source ~= kv.map then self.may_differ_from_file = true end
   if not text then return nil end
 
   if self.format and self.format.fetch then must(self.format.fetch(text)) end

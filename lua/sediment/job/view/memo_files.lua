@@ -14,8 +14,9 @@ local memo_files = {}
 ---@param progress table empty at first; each step updates it
 ---@return "more"|"done"
 function memo_files.build_step(map, progress)
+  local may_wait = false
   local status
-  status, progress.build, progress.cut = map:step(false, progress.build, progress.cut)
+  status, progress.build, progress.cut = map:step(may_wait, progress.build, progress.cut)
   return status == steps.MORE and "more" or "done"
 end
 

@@ -44,7 +44,7 @@ end
 
 local function undo_outside_write(view, record)
   view.own_writes:note(record.partition, record.offset)
-  view.job.has_outside_write = true
+  view.job.must_flush_views = true
   local is_left_to_pass = view.state.ignores_changes or passes.is_before_full_pass(view)
   if record.key and not is_left_to_pass then strays.restore_key(view, record.key) end
 end

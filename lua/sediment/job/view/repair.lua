@@ -53,14 +53,16 @@ local function try_row(view, trial, id)
   return "none"
 end
 
--- Returns a failure if no row has a result, and either all rows fail or one has begun to fail.
+-- Returns the failure for which the view would be empty, or nil if there is no such failure.
 local function find_total_failure(view, trial)
   for id in view.from.kv:range { after = trial.after } do
     if try_row(view, trial, id) == "result" then return nil end
     trial.after = id
     budget.restart_if_late(view.job)
   end
+  -- No row has a result. A failure that the memo does not list may be the reason for that.
   if trial.new_failure then return trial.new_failure end
+  -- If the function has left some row out on purpose, known bad data is not the reason.
   if trial.has_success then return nil end
   return trial.last_failure
 end

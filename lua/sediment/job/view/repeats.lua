@@ -70,9 +70,10 @@ local function compare_versions(job, input, record, text, pin)
     local is_elsewhere = partition and partition ~= record.partition
     if is_unreadable or is_elsewhere then return "unknown" end
     if not is_same_value(job, input, text, version) then return "changed" end
-    -- A read may have found this version expired, which no version in the file shows.
-    if deadline then input.has_left_file = true end
-    if offset < record.offset then return input.has_left_file and "unknown" or "same" end
+    -- An earlier read may have found this version expired. The job has then seen the row as
+    -- missing, although the file has only equal versions.
+    if deadline then input.may_differ_from_file = true end
+    if offset < record.offset then return input.may_differ_from_file and "unknown" or "same" end
   end
   return "unknown"
 end

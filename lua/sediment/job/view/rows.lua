@@ -36,8 +36,9 @@ local function find_all_keys(view, id, old_facts, new_facts)
   return keys
 end
 
--- During a rebuild, a visit may have seen the new value first, and kept its effect from the view or
--- from the view's readers. So a change goes to all of the row's keys, even if nothing differs.
+-- During a rebuild, a visit may have read the row's new value before its record arrived. The change
+-- then finds the results up to date. But a visit publishes no group and tells no reader, so the
+-- change still goes to all of the row's keys.
 local function update_all_keys(view, change, old_facts)
   local new_facts = view.ledger:results()
   local new_keys = memo.result_keys(new_facts)
@@ -69,8 +70,9 @@ function rows.change(view, change)
   update_all_keys(view, change, old_facts)
 end
 
---- After an edit, a row that has left an unchanged input was deleted, although the job may have
---- skipped that record. This applies the deletion as a change, which a failed edit does not hold.
+--- For a row that the memo has. If the input lacks it, the job may have skipped the record of its
+--- deletion. After an edit, a visit could keep the row's results, so this makes it a change. That
+--- is right only if the edit cannot be the reason why the input lacks the key.
 ---@param view sediment.view
 ---@param id string
 function rows.apply_missed_deletion(view, id)
@@ -93,7 +95,8 @@ local function finish_visit(view, publisher)
   store_call(view, publisher)
 end
 
---- A row whose change was deferred gets that change instead, and so does any row of a current job.
+--- Visits a row. In two cases that counts as a change instead: if the row has a deferred change
+--- waiting, and if no view is being rebuilt, as when the job retries a failure at its start.
 ---@param view sediment.view
 ---@param id string
 ---@param publisher sediment.view.publisher

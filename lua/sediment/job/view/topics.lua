@@ -16,24 +16,27 @@ local ONLY_EARLIEST = "--from: views follow from the current rows, so only earli
 local MISSING = "input topic '%s' does not exist; the views are left as they are"
 local BUSY = "view '%s' is busy: a running job of another group has it"
 
--- Raises if the topic has a retention, which deletes rows without a record. Only a job's first run
--- fails for that. A later run retries, until someone has undone the change.
+-- Raises if the topic has a retention, which would delete rows without telling the job.
 local function check_retention(options, name, topic)
   local has_none, message, code = retention.check_none(name, topic)
-  local is_later_run = options.counts ~= nil
-  if code == "policy" and is_later_run then transient.note(assert(message)) end
-  must(has_none, message, code)
+  if has_none then return end
+  -- If someone has set a retention under a running job, the job retries until that is undone.
+  local has_run_before = options.counts ~= nil
+  local is_transient = code == "policy" and has_run_before
+  if is_transient then must(transient.fail(assert(message), code)) end
+  must(nil, message, code)
 end
 
+-- Returns nil if the topic does not exist.
 local function find_topic(options, name)
   return errors.unless("unknown_topic", options.store.topic, options.store, name)
 end
 
 local function check_memo(options, name)
-  if not options.store:topic(name) then return end
-  internal_topics.prepare_state(options.store, name)
   local topic = find_topic(options, name)
-  if topic then check_retention(options, name, topic) end
+  if not topic then return end
+  internal_topics.prepare_state(options.store, name)
+  check_retention(options, name, topic)
 end
 
 -- A missing input is a transient failure, so a job that follows its topics waits for it.
@@ -75,6 +78,12 @@ function topics.sweep_expired(script, options)
   return nil
 end
 
+-- A short program may end before any maintenance has run, so the job removes expired rows itself.
+local function sweep_before_start(script, options, host)
+  local failure = errors.unless("unknown_topic", topics.sweep_expired, script, options)
+  if failure then host.notify("expired rows may remain in the views: " .. failure, "warning") end
+end
+
 --- Call it before the job opens its topics. It reads its own views too, so they must exist by then.
 ---@param script table
 ---@param options sediment.job.options
@@ -85,14 +94,11 @@ function topics.prepare(script, options, host)
   if from ~= "committed" and from ~= "earliest" then errors.fail("usage", ONLY_EARLIEST) end
   check_existing_topics(script, options)
   create_views(script, options.store)
-
-  -- A program without an event loop may end before maintenance has run.
-  if host.pace then return end
-  local failure = errors.unless("unknown_topic", topics.sweep_expired, script, options)
-  if failure then host.notify("expired rows may remain in the views: " .. failure, "warning") end
+  local has_event_loop = host.pace ~= nil
+  if not has_event_loop then sweep_before_start(script, options, host) end
 end
 
---- Takes a lock for each view, which keeps other groups from it until the job ends.
+--- Takes a lock for each view, which keeps other jobs from it until the job ends.
 ---@param run sediment.job.run
 function topics.lock_views(run)
   local options = run.options

@@ -1,12 +1,13 @@
 -- What a memo saves about the script that has built its view, and whether that still holds.
 --
---   VERSION   the script, the logs and the group with which the last rebuild *began*
+--   VERSION   the script, the logs and the consumer group with which the last rebuild *began*
 --   COMPLETE  the kind, the script and `from` with which the last rebuild *ended*
 --   MODULES   the full digest of that script, if it has modules
 --
--- A script is identified by a digest of its text, followed by one of its modules. Release 0.7.0
--- computes only the first part, and would take a full digest for an edit. So once a rebuild has
--- ended, VERSION and COMPLETE have only the first part, and MODULES has the whole.
+-- A script's digest, its `code`, has two parts: a digest of its text, and a digest of the modules
+-- that it requires. Release 0.7.0 computes only the first part, and would take a longer digest for
+-- an edit. So once a rebuild has ended, VERSION and COMPLETE have only the first part, and MODULES
+-- has both.
 local check = require "sediment.base.check"
 local core = require "sediment.core"
 local memo = require "sediment.job.view.memo"
@@ -21,7 +22,7 @@ local OTHER_GROUP = "group %s last built view '%s'; only one job should have it"
 ---@class sediment.view.version
 ---@field code string the script's digest, with its modules if they are known
 ---@field logs string a digest of the ids and log starts of all topics
----@field group string
+---@field group string the consumer group
 
 ---@class sediment.view.build
 ---@field kind string
@@ -31,6 +32,8 @@ local OTHER_GROUP = "group %s last built view '%s'; only one job should have it"
 
 -- ---- reading ----
 
+-- Extends a saved digest by its second part. MODULES may be left from another script, if 0.7.0 has
+-- rebuilt the view since, so it counts only if it begins with this digest.
 local function add_modules(view_memo, code)
   local full_code = view_memo:get(memo.MODULES) or ""
   if memo.has_prefix(full_code, code) then return full_code end

@@ -51,7 +51,7 @@ local BYTES_MAX = 12 * 1024 * 1024 -- A commit has room for this much, besides i
 ---@field after? string the last suffix that the current phase has visited; nil before it begins
 ---@field rows_done integer visited by the current phase
 ---@field uncounted_up_to? string an earlier run has visited the rows up to this one
----@field has_visited_rows boolean this run has completed a phase `rows`, or need not repeat it
+---@field has_visited_rows boolean the job has completed a phase `rows` since it started
 ---@field has_unbuilt_reader boolean a view that is not current reads it, even indirectly
 ---@field awaited_ends? sediment.job.offsets the rebuild continues once the job has read to there
 ---@field ends_before_rebuild table<integer, integer> its earlier records are changes, not visits

@@ -28,21 +28,24 @@ local visit_outcome = {}
 ---@class sediment.view.failed_visit
 ---@field loses_result boolean
 ---@field is_still_blamed boolean an earlier call for this row or group was blamed
----@field is_in_replacement boolean see edit.lua
+---@field is_in_replacement boolean the edit has given the view a new `from`, or has added it as an
+--- input of an old view
 ---@field has_failed_before boolean it was bad data before the edit
 
 --- Whether the failure of a visit is blamed on the edit. Any other failure counts as bad data.
 ---@param visit sediment.view.failed_visit
 local function is_blamed(visit)
   if visit.loses_result or visit.is_still_blamed then return true end
-  -- A replacement has no old result for the row, but takes the place of a view that may have one.
+  -- Such a view has no old result for the row, so the failure loses nothing in the view itself.
+  -- But the row may stand in for one that had a result before the edit. So any new failure counts.
   return visit.is_in_replacement and not visit.has_failed_before
 end
 
 -- ---- reading ----
 
--- A renamed view finds its failures in the memo of its old name. That view had the same input, or
--- an input that the script no longer has, because it was a view that has been renamed too.
+-- If the edit has renamed the view, its earlier failures are in the memo of its old name. That name
+-- is not known, so this looks into each old memo that may be the right one. Such a memo has the
+-- same input as this view, or else an input that is gone, and may thus have been renamed too.
 local function has_failed_before(view, name)
   for old_memo, old_input in pairs(view.job.old_memos) do
     local has_same_input = old_input == view.from.name
@@ -66,7 +69,7 @@ local function describe_failed_visit(view, visit)
   }
 end
 
--- A result is removed only by the last pass, and not while the edit has failed.
+-- A visit removes a result only in the last pass, and only if the edit has not failed.
 local function must_postpone_removal(view)
   return passes.has_next_pass(view) or failed_edit.is_in_or_before(view)
 end
@@ -86,8 +89,9 @@ end
 local function describe_row_visit(view, lost_facts)
   local call = view.call
   local visit = { name = failures.of_row(call.id), failure = call.failure, loses_result = false }
-  -- A row may leave its group, since its old value could make `reduce` fail for good. The visit of
-  -- that group then protects the view.
+  -- In a view with groups, a call that succeeds always replaces the row's results. If the row kept
+  -- its old value in a group, the new `reduce` could fail on that value for ever. Nothing is lost
+  -- this way, because readers see only the groups, and the visit of each group is checked in turn.
   if view.has_groups and not call.failure then return visit end
 
   local _, has_entry = view.ledger:results()
@@ -134,7 +138,9 @@ function visit_outcome.handle(view, visit)
   return "replace"
 end
 
--- The correction of a row that only the edited function looks up must retry the kept row too.
+-- A kept row has its old facts, and so depends only on the keys that the old function looked up.
+-- The new function may have failed on the value of some other key. This makes the row depend on the
+-- new keys as well, so that correcting one of them retries it.
 local function save_lookups_of_failed_call(view)
   local new_facts = view.ledger:results()
   for prefix in pairs(memo.lists(new_facts)) do view:add_to_list(prefix, view.call.id, "") end

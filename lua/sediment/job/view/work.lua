@@ -42,7 +42,8 @@ end
 local function take_scan_slice(job, scan)
   local run = job.run
   if needs_commit_first(scan) then schedule.commit(run) end
-  -- That list must keep up with the records, so its slices yield instead of ending early.
+  -- Each record can add keys to the list CHANGED, so its scan must not fall behind. It gets all the
+  -- time of the step instead of a short slice, and lets other coroutines run between its keys.
   if scan.prefix == memo.CHANGED then run.pause_at = run.return_at end
   schedule.note_change(run)
   scan.turn = job.turns

@@ -25,17 +25,23 @@ local function add(list, topic, commits)
   if not list[id] or list[id].complete_ms < mirror.complete_ms then list[id] = mirror end
 end
 
---- Call it before reading the partitions that the result is to cover. Without `all`, it is
---- empty until a mirror into this store has reached its source.
----@type fun(run: sediment.job.run, all?: boolean): table<string, sediment.window.mirror>
-function mirrors.list(run, all)
+--- Call it before reading the partitions that the result is to cover.
+---@type fun(run: sediment.job.run): table<string, sediment.window.mirror>
+function mirrors.list_all(run)
   local store, list = run.options.store, {}
   if run.is_cluster then return list end
-  if not (all or core.peek_topic(store, "__sediment_mirrors")) then return list end
   for _, group in pairs(groups.look(store, nil, ".status")) do
     for _, topic in ipairs(run.script.reads) do add(list, topic, group.topics[topic] or {}) end
   end
   return list
+end
+
+--- The same, but it is empty until a mirror into this store has reached its source.
+---@type fun(run: sediment.job.run): table<string, sediment.window.mirror>
+function mirrors.list(run)
+  if run.is_cluster then return {} end
+  if not core.peek_topic(run.options.store, "__sediment_mirrors") then return {} end
+  return mirrors.list_all(run)
 end
 
 -- A single run is too short to wait, so it counts the time before its start. It names a finished
