@@ -50,8 +50,8 @@ local function units_of_number(number, decimals)
   -- The error of a product is relative to its size, as in 1.1 * 3 = 3.3000000000000003.
   if distance <= math.min(abs(scaled) * 1e-15, 0.125) then return units end
 
-  -- That of a difference can be larger, as in 1000.1 - 1000 = 0.10000000000002274. It leaves many
-  -- digits, unlike a real amount that is just too small, such as 1e-7.
+  -- A subtraction can leave a larger error, as in 1000.1 - 1000 = 0.10000000000002274. Such a
+  -- result has many digits, unlike a real amount that is just too small, such as 1e-7.
   if decimals == 0 or distance > 1e-4 then return nil end
   local has_many_digits = tonumber(("%.11g"):format(number)) ~= number
   return has_many_digits and units or nil
@@ -96,7 +96,7 @@ end
 -- A null or an empty text is no amount.
 local function is_missing(amount) return amount == "" or type(amount) == "userdata" end
 
--- Returns "UNITS ", or "UNITS/DECIMALSNAME " if the amount has decimals or a name.
+-- Returns "1250 " for a plain integer. With two decimals and the name "net", it is "1250/2net ".
 local function word_of(amount, decimals, name)
   if is_missing(amount) then return "" end
   local units = to_units(amount, decimals)

@@ -20,7 +20,7 @@ local TOTALS_BYTES_MAX = 16 * 1024 * 1024 -- about 130,000 groups
 -- none, so the estimate is at most this many times the keys so far.
 local GROWTH_MAX = 64
 
--- With one key for this many free bytes, unused room takes at most 2% of the free disk space.
+-- It is also at most the free disk space divided by this, so unused room takes at most 2% of that.
 local DISK_BYTES_PER_KEY = 1000
 
 --- Whether the view is blank, and its pass has begun.
@@ -37,7 +37,7 @@ end
 function blank.finish(view)
   view.is_blank = false
   view.memo.is_log_only = false
-  view.out.kv.map:expect(0)
+  view.out.kv.map:expect(0) -- This undoes reserve_keys.
 end
 
 -- ---- records ----

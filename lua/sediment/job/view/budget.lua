@@ -5,7 +5,8 @@ local schedule = require "sediment.job.commit.schedule"
 
 local budget = {}
 
--- A read-only process may apply all keys of a commit in one step, so a first build keeps them few.
+-- A process that has opened a view read-only catches up with a whole commit in one call. A first
+-- build limits the keys of each commit, so that such a call stays short.
 local NEW_KEYS_MAX = 2000
 
 -- The CPU time that a commit may still take once the timeout of the program's call has passed.
@@ -56,7 +57,7 @@ function budget.restart_if_late(job)
   job.pace()
   if run.now() < run.return_at then return end
   run.is_script_current = true
-  run.trials = run.options.trials
+  run.trials = run.options.trials -- Run:next_options passes this on.
   errors.fail(RESTART, "the start of the views continues")
 end
 

@@ -49,7 +49,8 @@ local function is_blamed(change)
   -- A row that fails on its own update, or on the deletion of a joined row, counts as bad data.
   if not change.is_joined_update then return false end
   if change.is_still_blamed then return true end
-  -- The change removes the result, so the row's visit would find no loss to blame on the edit.
+  -- Normally the row's visit would fail too, and be blamed for losing a result. But this change
+  -- removes that result first, so it has to take the blame itself.
   return change.loses_result and change.is_before_pass
 end
 
@@ -65,7 +66,8 @@ end
 local function is_joined_deletion(view, change)
   local joined_name, joined_key = memo.parse_dependents(change.list)
   if not view.with[joined_name] or change.cause == "tentative change" then return false end
-  -- If the function no longer looks up that key of a view, the edit may only have renamed the key.
+  -- An edit can change the keys of a view, and the keys that this function looks up in it. So the
+  -- absence of a key that the function no longer looks up says nothing about the row.
   local new_facts = view.ledger:results()
   local is_still_looked_up = memo.lists(new_facts)[change.list]
   if view.job.by_name[joined_name] and not is_still_looked_up then return false end
@@ -109,14 +111,14 @@ end
 -- ---- writing ----
 
 local function defer(view, change)
-  -- The first call makes the list one of the row's facts, and the second sets its value.
   view:add_to_list(memo.DEFERRED, change.id, memo.TENTATIVE)
+  -- This adds the scan, and makes the entry certain if the change is.
   scans.add_key(view, memo.DEFERRED, change.id, change.cause)
 end
 
 local function list_failure_in_edited_view(view, change, old_facts)
   local failed_change = describe_failed_change(view, change, old_facts)
-  -- With this note, the edit also fails if such changes leave the view empty.
+  -- failed_edit.lua reads this key. The edit also fails if such losses leave the view empty.
   if failed_change.loses_result then view.memo:set(memo.NEW_FAILURE, memo.LOST) end
   local list_failure = is_blamed(failed_change) and failures.blame or failures.set
   list_failure(view, failures.of_row(change.id), view.call.failure)

@@ -25,7 +25,7 @@ local LIST_KEYS_MAX = 100 -- The rest of a list is left to a scan, so that recor
 
 -- ---- what each list of the memo means ----
 
--- Its keys are needed only until all views are current.
+-- The list FORMER is needed only until all views are current.
 local function handle_former_facts(view, id)
   if view.job.is_building then return rows.apply_missed_deletion(view, id) end
   view.memo:set(memo.FORMER .. id, nil)
@@ -89,7 +89,7 @@ end
 ---@param scan sediment.view.scan
 function changes.take_slice(scan)
   local view, prefix = scan.view, scan.prefix
-  -- This "list" is a single group, for which a commit had no room.
+  -- groups.publish_due leaves a single group to a scan if the commit has no room for it.
   if memo.has_prefix(prefix, memo.GROUP) then
     groups.publish(view, prefix:sub(#memo.GROUP + 1), scan.cause)
     return scans.advance(scan, nil)

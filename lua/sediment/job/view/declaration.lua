@@ -19,8 +19,8 @@ for _, kind in ipairs(KINDS) do FIELD_TYPES[kind] = "function" end
 ---@field order string[] the views, each after those that it reads
 ---@field depth integer the length of the longest chain of views
 ---@field code string a digest of all that is known of the script
----@field text_code string its first part, without the modules; release 0.7.0 computes only this
----@field modules? string its second part
+---@field text_code string the first part of `code`, which is all that release 0.7.0 computes
+---@field modules? string the second part of `code`, a digest of the modules
 ---@field is_known boolean the script has a file or a `schema`, so that an edit changes `code`
 
 --- Returns nil unless the view has exactly one kind.

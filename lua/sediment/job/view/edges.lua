@@ -35,8 +35,8 @@ local function is_further_out(key, other, edge)
   return not less(key, other)
 end
 
--- The rows of a commit have no order. A key that they have and the table lacks is a changed key, so
--- the answer is the table's, or one of those.
+-- The rows of a commit cannot be read in order. So this takes the table's answer, and compares it
+-- with each key in which those rows may differ from the table.
 local function find_in_commit_rows(input, prefix, edge)
   input.edge_cache = input.edge_cache or { first = {}, last = {}, changed = {} }
   local cache = input.edge_cache

@@ -6,8 +6,8 @@ local versions = require "sediment.job.view.versions"
 
 local edit = {}
 
---- A *replacement* is a view whose rows take the place of old results, although it has no old
---- result for them itself. It has a new `from`, or it is new and an edited view reads it.
+--- A *replacement* is a view that has a new `from`, or that is new and is read by an edited view.
+--- Its rows take the place of others, for which the old script had results.
 ---
 --- An edit is only *assumed* if the script's text is the same, and the memo does not say which
 --- modules it had. Release 0.7.0 does not save that.
@@ -58,8 +58,8 @@ local function save_new_map(view)
   if view.kind == "map" and was_other_kind then view.memo:set(memo.WAS_MAP, "") end
 end
 
--- Release 0.7.0 compares only the text. It notices an edit of a module once COMPLETE has the full
--- digest of the old script.
+-- If only a module was edited, release 0.7.0 would see no edit, because it compares only the texts.
+-- Saving the old script's full digest, which differs from any that 0.7.0 computes, shows it one.
 local function show_edit_to_old_release(view)
   local has_same_text = is_edited(view) and view.last_build.saved_code == view.job.plan.text_code
   if has_same_text then versions.save_last_build(view, view.last_build) end

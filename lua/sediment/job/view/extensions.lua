@@ -2,7 +2,8 @@
 --
 -- The *extensions* are the features that 0.7.0 lacks: decimals, named amounts, `first` and `last`.
 -- That release runs a job only if each memo has the id of its view's topic under the key TOPIC.
--- While a memo may have keys of an extension, the id is under MARKED instead.
+-- While a memo may have keys of an extension, the id is under MARKED instead, followed by one of
+-- the suffixes below. The only thing that 0.7.0 can then still do is a repair, which checks no id.
 local memo = require "sediment.job.view.memo"
 local partitions = require "sediment.job.input.partitions"
 
@@ -19,8 +20,9 @@ local SUFFIXES = { ["left over"] = "", used = memo.USED }
 ---@param view sediment.view
 ---@return sediment.view.extensions
 function extensions.load(view)
-  local suffix = (view.memo:get(memo.MARKED) or ""):match "%S+(.*)"
-  if not suffix then return "none" end
+  local id, suffix = (view.memo:get(memo.MARKED) or ""):match "(%S+)(.*)"
+  if not id then return "none" end
+  -- This release never writes both keys, but a repair by 0.7.0 adds TOPIC.
   local has_old_release_begun_repair = view.memo:get(memo.TOPIC) ~= nil
   if suffix == "" or has_old_release_begun_repair then return "left over" end
   return "used"

@@ -26,6 +26,7 @@ local function fails_entirely(view)
   local is_empty = view.out:is_committed_empty()
   local has_lost_results = new_failure == memo.LOST
   if is_empty and has_lost_results then return true end
+  -- A view that is not empty may have only the kept values of groups that all fail now.
   if has_failing_group(view) then return is_empty or do_all_groups_fail(view) end
   return view.failure_count >= view.from.kv:count()
 end

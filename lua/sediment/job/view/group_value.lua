@@ -55,7 +55,7 @@ local function value_of_collect(view, key, total)
 end
 
 --- Returns the failure of `reduce` on the values of one row, if it also fails on the whole group.
---- The group alone would prove nothing, because the memo may be corrupt.
+--- Both are tried: a `reduce` may need several values, and the memo's values may be corrupt.
 ---@param view sediment.view
 ---@param key string
 ---@param values string separated by commas
@@ -144,8 +144,8 @@ local function value_of_named_terms(terms, names)
   return "{" .. table.concat(members, ",") .. "}", nil
 end
 
--- A script without names can meet an object in place of an amount, which gives a named term. The
--- group then fails, but keeps the total of its other amounts.
+-- Bad data can give a group both named and unnamed amounts, as when a row has an object where the
+-- others have a number. The group then fails, but keeps the total of its unnamed amounts.
 local function value_of_terms(terms, total)
   local names = check.sorted_keys(terms)
   if #names == 0 then return value_of_total(total) end

@@ -1,8 +1,8 @@
 -- Tracks the records of a topic that the job has handled without having read them, so that it can
 -- skip them later. These are the job's own writes, and the records that a commit has read ahead.
 --
--- A commit does not return the offsets of its writes. They are known all the same if nothing was
--- left to handle before it, and the topic has grown by exactly their number.
+-- A commit does not return the offsets of its writes. But if the job had handled all earlier
+-- records, and the topic has grown by exactly the number of its writes, then all are its own.
 local ends = require "sediment.job.input.ends"
 
 ---@class sediment.view.handled_records

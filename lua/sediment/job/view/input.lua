@@ -7,6 +7,9 @@ local waits = require "sediment.local.waits"
 
 local must, read_in_c = errors.must, core.view_read
 
+-- The read in C returns this for a row with a deadline, and for a table without a current file.
+local DECLINED = false
+
 --- An input's rows as of a commit: those of a cut, or those of a view with its uncommitted writes.
 ---@class sediment.view.rows
 ---@field get fun(self: any, key: string): string?
@@ -25,7 +28,8 @@ local must, read_in_c = errors.must, core.view_read
 ---@field has_tuples boolean a key of several parts is a tuple
 ---@field has_expiry boolean expired rows get tombstones
 ---@field has_read_deadline boolean since the last commit, although the input lacks `has_expiry`
----@field may_differ_from_file boolean some read may not have returned what the table's file has
+---@field may_differ_from_file boolean the job may have seen a row otherwise than the table's file
+--- shows it: it has read while the file was out of date, or the row may have expired
 ---@field edge_cache? sediment.view.edge_cache
 ---@field recent_keys? sediment.view.recent_keys
 local Input = {}
@@ -89,6 +93,12 @@ end
 ---@return boolean
 function Input:uses_file() return self.kv.source == self.kv.map end
 
+---@return boolean
+function Input:is_empty()
+  local first_key = self.kv:ceiling ""
+  return not first_key
+end
+
 --- Makes `read` use other rows. Without an argument, it uses the current rows again.
 ---@param rows? sediment.view.rows
 function Input:read_from(rows)
@@ -109,16 +119,17 @@ end
 ---@return string?
 function Input:read(key)
   local kv = self.kv
-  -- The read in C returns false for a row with a deadline, and for a table without a current file.
   ---@type any
-  local text = not self.commit_rows and read_in_c(nil, kv.source, key)
-  local may_have_deadline = text == false
-  if may_have_deadline then text = (self.commit_rows or kv):get(key) end
+  local text = DECLINED
+  if not self.commit_rows then text = read_in_c(nil, kv.source, key) end
+  local is_read_by_lua = text == DECLINED
+  if is_read_by_lua then text = (self.commit_rows or kv):get(key) end
   if kv.source ~= kv.map then self.may_differ_from_file = true end
   if not text then return nil end
 
   if self.format and self.format.fetch then must(self.format.fetch(text)) end
-  if may_have_deadline and not self.has_expiry and has_deadline(self, key) then
+  -- The read in C never returns a row with a deadline, so only the others need this check.
+  if is_read_by_lua and not self.has_expiry and has_deadline(self, key) then
     self.has_read_deadline = true
   end
   return text
@@ -126,13 +137,14 @@ end
 
 --- Call it before each commit, so that no crash or expiry leaves a result without its row.
 function Input:secure()
-  -- Only a tombstone tells the job of an expiry. A deadline that a mirror has copied from a cluster
-  -- gets none until the topic has `key.expiry`.
+  -- The job learns of an expiry only from a tombstone, and those are written only in topics with
+  -- the config `key.expiry`. A mirror can copy rows with deadlines into a topic that lacks it.
   if self.has_read_deadline then
     tasks.enable_expiry(self.topic)
     self.has_expiry, self.has_read_deadline = true, false
   end
-  -- The job may have read rows past its position, and they must be as durable as their results.
+  -- The job reads current rows, which may not be durable yet. They must be before their results
+  -- are.
   must(waits.flush_all(self.topic))
 end
 

@@ -18,7 +18,7 @@ local BAD_TEXT = "the parts of a key that is no tuple must be strings or integer
 local RETURNED_BY_OTHER = "%s: pass the results to view:emit; only a map returns one"
 local RETURNED_TWO = "a map returns one value, for the row's key; for another key, use collect"
 
---- What writes the groups that a row has changed to the view.
+--- Storing a row's results changes the totals of groups. This says what then publishes them.
 ---@alias sediment.view.publisher
 ---| "commit" # the next one
 ---| "pass" # its phase `groups`, which takes each group straight to its new value

@@ -5,8 +5,9 @@ local edges = require "sediment.job.view.edges"
 
 local lookups = {}
 
--- No row can make this many lookups without running out of room, so a stack of this depth is an
--- endless recursion. Lua 5.4 would take seconds to find that out.
+-- A function that follows references in a circle recurses without end, and Lua 5.4 would take
+-- seconds to overflow its stack. So after this many lookups, a call fails if its stack is that deep
+-- too.
 local DEPTH_MAX = 40000
 
 ---@return any nothing it never returns

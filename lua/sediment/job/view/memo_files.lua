@@ -20,7 +20,8 @@ function memo_files.build_step(map, progress)
   return status == steps.MORE and "more" or "done"
 end
 
--- The outputs of the last run come first, since one of its views may have been renamed.
+-- Besides the memos of the present views, the job opens those of earlier scripts (start.lua). The
+-- job's record lists those among its outputs.
 local function list_topics(job)
   local names = check.sorted_keys(job.run.storage.record.outputs)
   for _, name in ipairs(job.plan.order) do table.insert(names, name .. memo.SUFFIX) end
@@ -47,7 +48,8 @@ end
 --- opened. It can take several runs.
 ---@param job sediment.view.job
 function memo_files.build_missing(job)
-  -- An open map holds the state of its sort. It is kept with the locks, which outlive a run.
+  -- An open map holds the state of its sort, so it must outlive a run that ends early. The table of
+  -- the views' locks does that, and all that it has is closed when the job ends.
   local open_maps = job.run.options.locks.views
   for i, name in ipairs(list_topics(job)) do
     open_maps[i] = open_maps[i] or open_map(job.run.options.store, name)

@@ -10,10 +10,12 @@ local passes = {}
 --- The first build of an empty view.
 passes.FIRST = "rows groups"
 
---- The same with groups. A record may fill a group that a visit then empties, which leaves a stray.
+--- The first build of an empty `sum` or `collect`. A change may publish a group that a visit then
+--- empties, so it also looks for strays.
 passes.FIRST_WITH_GROUPS = "rows groups strays"
 
---- The usual rebuild. Its last phase rarely writes, so the job ends the pass without a lag.
+--- The usual rebuild. Its last phase rarely writes to the view. So when the pass ends, the job has
+--- usually read all of the view's records, and reports no lag.
 passes.FULL = "rows deleted groups strays failed"
 
 --- A repair, which first empties the memo,

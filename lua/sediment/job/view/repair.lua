@@ -81,10 +81,10 @@ local function has_current_upstream(view)
   for _, upstream in ipairs(view.upstream) do
     -- A map whose edit has failed has the new results of all rows that do not fail.
     local is_failed_map = upstream.kind == "map" and upstream.blamed_count > 0
-    local has_visited_rows = not upstream.phases or is_failed_map
+    local has_new_results = not upstream.phases or is_failed_map
     local was_built = upstream.memo:get(memo.VERSION) ~= nil
     local has_same_script = not versions.has_new_script(view.job)
-    if not (has_visited_rows and was_built and has_same_script) then return false end
+    if not (has_new_results and was_built and has_same_script) then return false end
   end
   return true
 end
@@ -98,8 +98,9 @@ end
 
 --- Raises if a repair would empty a view. Otherwise it returns the views that may be repaired.
 ---
---- A view that fails only on the old rows of another is left out, with its readers. They get an
---- ordinary rebuild, which keeps their results if they still fail on the new rows.
+--- A view may fail only because it reads another view that still has the old script's rows. Neither
+--- it nor its readers are repaired. They get an ordinary rebuild, which keeps their results if they
+--- still fail on the new rows.
 ---@param job sediment.view.job
 ---@return table<sediment.view, boolean>
 function repair.check(job)

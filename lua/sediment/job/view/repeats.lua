@@ -11,8 +11,8 @@ local VERSIONS_MAX = 100
 
 -- ---- repeated keys ----
 
---- The keys whose rows the job has read since a partition ended at `log_end`. Each of those reads
---- has seen the effect of all records before that offset.
+--- The keys whose rows the job has read since it last noted a partition's `log_end`. Each of those
+--- reads has seen the effect of all records before that offset.
 ---@class sediment.view.recent_keys
 ---@field partition integer
 ---@field log_end integer

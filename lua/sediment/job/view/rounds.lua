@@ -10,7 +10,8 @@
 ---@field has_reached fun(goal: sediment.job.offsets): boolean
 ---@field commit function
 ---@field status fun(): sediment.view.status? of the last commit; nil while no round may end
----@field trusts_cut? boolean a consistent commit ends all rounds, although it leaves a lag
+---@field trusts_cut? boolean one consistent commit is enough, since it has brought all views up
+--- to date; the job may still have its own writes to read
 
 ---@class sediment.view.rounds
 ---@field observer sediment.view.observer

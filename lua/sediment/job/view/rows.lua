@@ -36,9 +36,9 @@ local function find_all_keys(view, id, old_facts, new_facts)
   return keys
 end
 
--- During a rebuild, a visit may have read the row's new value before its record arrived. The change
--- then finds the results up to date. But a visit publishes no group and tells no reader, so the
--- change still goes to all of the row's keys.
+-- During a rebuild, a visit may have read the row's new value before its record arrived, and the
+-- change then computes the same results. But that visit has published no group and told no reader.
+-- So a change goes to all of the row's keys, whether or not its results differ.
 local function update_all_keys(view, change, old_facts)
   local new_facts = view.ledger:results()
   local new_keys = memo.result_keys(new_facts)
@@ -70,9 +70,9 @@ function rows.change(view, change)
   update_all_keys(view, change, old_facts)
 end
 
---- For a row that the memo has. If the input lacks it, the job may have skipped the record of its
---- deletion. After an edit, a visit could keep the row's results, so this makes it a change. That
---- is right only if the edit cannot be the reason why the input lacks the key.
+--- After an edit, a visit may keep the results of a row that the input lacks. But if the row was
+--- really deleted, and the job has skipped that record, its results must go. This applies such a
+--- deletion as a change, unless the edit itself may be the reason why the input lacks the key.
 ---@param view sediment.view
 ---@param id string
 function rows.apply_missed_deletion(view, id)

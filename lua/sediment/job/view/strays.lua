@@ -26,7 +26,7 @@ end
 function strays.remove_deleted_row(view, id)
   if view.from:read(id) then return end
   rows.apply_missed_deletion(view, id)
-  rows.visit(view, id, "pass")
+  rows.visit(view, id, "pass") -- This removes the results if that call has not.
 end
 
 --- For a pass. Removes a key of the view if it is a stray.

@@ -60,7 +60,8 @@ end
 ---@param view sediment.view
 function summary.begin_counting(view)
   view.call.joins = view.summary.joins
-  view.ledger:counts() -- This resets them, and so leaves out the calls for changes.
+  -- The ledger counts since it was last asked. What it has now is from changes, and is dropped.
+  view.ledger:counts()
 end
 
 ---@param view sediment.view
@@ -97,7 +98,8 @@ function summary.line(name, counts)
   return LINE:format(name, counts.rows, text, counts.added, counts.changed, counts.removed)
 end
 
--- With the code "failing_row", a host withdraws the warning later, so no alert outlasts its cause.
+-- These warnings are logged, but must not keep an alert firing. So they have the code of a row's
+-- failure: store:job removes such warnings from its statistics whenever no row is failing.
 local function warn_once(view, text)
   local message, given = ("view %s: %s"):format(view.name, text), view.summary.warnings
   if not given[message] then view.job.run.notify(message, "warning", "failing_row") end
@@ -116,7 +118,7 @@ end
 local function warn_of_futile_joins(view)
   local joins = view.summary.joins
   for _, name in ipairs(check.sorted_keys(joins)) do
-    local is_futile = joins[name].found == 0 and view.with[name].kv:ceiling ""
+    local is_futile = joins[name].found == 0 and not view.with[name]:is_empty()
     if is_futile then warn_once(view, "no join found any of the rows of " .. name) end
   end
 end

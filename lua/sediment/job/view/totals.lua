@@ -2,7 +2,8 @@
 --
 -- A total is a count of amounts, and their sum as high * 2^32 + low. The sum thus stays exact when
 -- it grows beyond 2^53, and is right again once it has come back. For `collect`, each amount is the
--- size of a value.
+-- size of a value. A sum with decimals or names also has a total for each of its terms, which
+-- group_value.lua combines.
 --
 -- The memo has the committed totals. The ledger has what has been added since, until `totals.save`.
 local failures = require "sediment.job.view.failures"
@@ -44,24 +45,29 @@ function totals.has_group(view, key)
   return count > 0
 end
 
--- Moves what the ledger has added to the memo. Returns the new count.
+-- Writes a current total to the memo, and clears the ledger's part of it. Returns its count.
 local function save_total(view, memo_key)
   local count, high, low = totals.read(view, memo_key)
   view.ledger:clear_pending(memo_key)
   local text = count > 0 and ("%d %d %d"):format(count, high, low) or nil
-  -- group_value.lua reads the terms of one group as a range.
-  local prefix = memo_key:match "^q.*/" or ""
+  -- The terms of one group are read as a range, whose prefix ends with the key's last slash.
+  local is_term = memo.has_prefix(memo_key, memo.TERM)
+  local prefix = is_term and memo_key:match "^.*/" or ""
   view.memo:set_in_range(prefix, memo_key:sub(#prefix + 1), text)
   return count
 end
+
+-- Iterates over the totals that the ledger has changed or touched. Each comes with an index, its
+-- key in the memo, and whether the next commit is to publish it.
+local function changed_totals(ledger) return ledger.next_group, ledger, 0 end
 
 --- Writes all changed totals to the memo, and adds to `view.due_groups` those that the next commit
 --- must publish.
 ---@param view sediment.view
 function totals.save(view)
-  for _, memo_key, is_due in view.ledger.next_group, view.ledger, 0 do
+  for _, memo_key, is_due in changed_totals(view.ledger) do
     local count = save_total(view, memo_key)
-    local group = memo_key:match "^g(.*)" -- A term is no group.
+    local group = memo.has_prefix(memo_key, memo.GROUP) and memo_key:sub(#memo.GROUP + 1)
     if group and count <= 0 then failures.set(view, failures.of_group(group), nil) end
     if group and is_due and not view.state.has_partial_totals then
       table.insert(view.due_groups, group)

@@ -54,7 +54,8 @@ local BYTES_MAX = 12 * 1024 * 1024 -- A commit has room for this much, besides i
 ---@field has_visited_rows boolean the job has completed a phase `rows` since it started
 ---@field has_unbuilt_reader boolean a view that is not current reads it, even indirectly
 ---@field awaited_ends? sediment.job.offsets the rebuild continues once the job has read to there
----@field ends_before_rebuild table<integer, integer> its earlier records are changes, not visits
+---@field ends_before_rebuild table<integer, integer> the view's records before these offsets were
+--- written by changes, not by the visits of the present rebuild
 ---@field is_blank boolean see blank.lua
 ---@field has_many_groups boolean too many for it to stay blank
 ---@field memo_sort? table the progress of blank.sort_memo
@@ -163,7 +164,8 @@ end
 function View:has_joined_row(input_name, key)
   local input = self.with[input_name]
   if input:read(key) then return true end
-  local may_be_leading_parts = self.extensions ~= "none" and key:byte(-1) == 0
+  local is_tuple = key:byte(-1) == 0 -- Each part of a tuple ends with a zero byte.
+  local may_be_leading_parts = is_tuple and self.extensions ~= "none"
   return may_be_leading_parts and edges.read(input, key, "first") ~= nil
 end
 

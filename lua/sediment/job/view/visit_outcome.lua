@@ -36,8 +36,8 @@ local visit_outcome = {}
 ---@param visit sediment.view.failed_visit
 local function is_blamed(visit)
   if visit.loses_result or visit.is_still_blamed then return true end
-  -- Such a view has no old result for the row, so the failure loses nothing in the view itself.
-  -- But the row may stand in for one that had a result before the edit. So any new failure counts.
+  -- A replacement reads rows that no view had before, so its failures never lose a result. But such
+  -- a row may stand in for one that had a result before the edit. So any new failure counts.
   return visit.is_in_replacement and not visit.has_failed_before
 end
 
@@ -89,9 +89,8 @@ end
 local function describe_row_visit(view, lost_facts)
   local call = view.call
   local visit = { name = failures.of_row(call.id), failure = call.failure, loses_result = false }
-  -- In a view with groups, a call that succeeds always replaces the row's results. If the row kept
-  -- its old value in a group, the new `reduce` could fail on that value for ever. Nothing is lost
-  -- this way, because readers see only the groups, and the visit of each group is checked in turn.
+  -- A row that merely leaves a group loses nothing. Readers see only the groups, and each group is
+  -- protected by its own visit. Keeping the row's old value could even make a new `reduce` fail.
   if view.has_groups and not call.failure then return visit end
 
   local _, has_entry = view.ledger:results()
@@ -148,7 +147,8 @@ end
 
 local function handle_edited_row(view, lost_facts)
   local visit = describe_row_visit(view, lost_facts)
-  -- The edit may still fail on a later row, and the view must then have all of its old rows.
+  -- The edit may still fail on a later row, so this row must not be removed yet. Requesting another
+  -- pass ensures that, because only the last pass removes results.
   if visit.leaves_row_out and not passes.has_tried_all_rows(view) then
     passes.request_next_pass(view)
   end

@@ -100,7 +100,8 @@ local function conclude(job)
   schedule.commit(run)
   job.rounds = nil
   job.failure = not job.busy_view and failed_edit.describe(job) or nil
-  run.unsaved = job.failure ~= nil or job.loading.state ~= "done"
+  local has_verdict = job.failure ~= nil or job.loading.state ~= "done"
+  run.unsaved = has_verdict -- It makes the job commit even without writes.
   job.loading:note_caught_up()
   schedule.commit(run)
   if job.failure and not run.host.outlives_failed_edit then end_run_with_failure(job) end
@@ -121,7 +122,7 @@ local function poll(job)
   job.loading:poll()
   local newly_ready_inputs = job.readiness:poll()
   if newly_ready_inputs > 0 then schedule.note_change(run) end
-  -- The command begins maintenance only once it has caught up, but rows expire meanwhile.
+  -- `sediment run` starts background maintenance only after its backlog, but rows expire meanwhile.
   local delays_maintenance = run.host.on_caught_up ~= nil
   if delays_maintenance then topics.sweep_expired(run.script, run.options) end
 end
