@@ -34,11 +34,11 @@ local function units_of_text(text, decimals)
   local digits, exponent = whole .. fraction, parse_exponent(rest)
   if not exponent or digits == "" or may_have_thousands(text, decimals) then return nil end
 
-  local unit_digits = math.max(#whole + exponent + decimals, 0)
-  local has_smaller_digit = digits:find("[1-9]", unit_digits + 1)
+  local point_position = math.max(#whole + exponent + decimals, 0)
+  local has_smaller_digit = digits:find("[1-9]", point_position + 1)
   if has_smaller_digit then return nil end
-  local padding = ("0"):rep(unit_digits - #digits)
-  return tonumber(sign .. "0" .. digits:sub(1, unit_digits) .. padding)
+  local padding = ("0"):rep(point_position - #digits)
+  return tonumber(sign .. "0" .. digits:sub(1, point_position) .. padding)
 end
 
 -- Rounds to the nearest unit only if the distance looks like the error of float arithmetic.
@@ -132,6 +132,7 @@ end
 ---@param decimals integer
 ---@return string
 function amounts.to_text(high, low, decimals)
+  -- -(high * BASE + low) equals (-high - 1) * BASE + (BASE - low), whose parts are not negative.
   if high < 0 then return "-" .. amounts.to_text(-high - 1, BASE - low, decimals) end
   local digits = ""
   while high > 0 or low > 0 or #digits <= decimals do

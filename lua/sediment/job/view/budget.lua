@@ -1,4 +1,7 @@
 -- Limits how much the job writes in one commit, and how long it works without a pause.
+--
+-- The run has two deadlines. At `pause_at` the present slice should end, so that records get their
+-- turn. At `return_at`, which is never earlier, the timeout of the program's `job:run` passes.
 local RESTART = require("sediment.job.commit").RESTART
 local errors = require "sediment.base.errors"
 local schedule = require "sediment.job.commit.schedule"
@@ -21,7 +24,8 @@ function budget.is_full(job)
   return job.busy_view.out.writes:count_all() >= NEW_KEYS_MAX
 end
 
---- Commits if the commit is full. The record in progress is not covered, so a crash repeats it.
+--- Commits if the commit is full. This can happen in the middle of a record. The committed position
+--- is then still before that record, so after a crash the job handles it again.
 ---@param job sediment.view.job
 function budget.make_room(job)
   if budget.is_full(job) then schedule.commit(job.run) end
@@ -50,14 +54,14 @@ function budget.ask_to_continue(job)
 end
 
 --- For a long loop during the start. Once the timeout of the program's call has passed, this ends
---- the run. The next run gets the same script and the progress of repair.lua, and continues.
+--- the run, and the next one continues the loop.
 ---@param job sediment.view.job
 function budget.restart_if_late(job)
   local run = job.run
   job.pace()
   if run.now() < run.return_at then return end
-  run.is_script_current = true
-  run.trials = run.options.trials -- Run:next_options passes this on.
+  run.is_script_current = true -- The next run need not load the script again.
+  run.trials = run.options.trials -- It also gets the progress of repair.lua.
   errors.fail(RESTART, "the start of the views continues")
 end
 

@@ -25,7 +25,7 @@ local change_outcome = {}
 ---@field has_failed boolean
 ---@field has_gap boolean a busy view is new, or lacks a key that the function has looked up
 ---@field has_results boolean
----@field reads_other_busy_view boolean besides the view from which the record comes
+---@field reads_other_busy_view boolean it has read a busy view whose change is not this one's cause
 
 --- Whether a change must wait until the busy views are rebuilt. Such a view can lack a key or have
 --- a value of the old script, so a failure or a missing result proves nothing yet.
@@ -66,8 +66,9 @@ end
 local function is_joined_deletion(view, change)
   local joined_name, joined_key = memo.parse_dependents(change.list)
   if not view.with[joined_name] or change.cause == "tentative change" then return false end
-  -- An edit can change the keys of a view, and the keys that this function looks up in it. So the
-  -- absence of a key that the function no longer looks up says nothing about the row.
+  -- Say that an edit renames a view's keys from "a" to "A", and makes this function look up "A".
+  -- The key "a" then disappears, although no row was deleted. So a view's key counts only if the
+  -- function still looks it up.
   local new_facts = view.ledger:results()
   local is_still_looked_up = memo.lists(new_facts)[change.list]
   if view.job.by_name[joined_name] and not is_still_looked_up then return false end
@@ -111,8 +112,8 @@ end
 -- ---- writing ----
 
 local function defer(view, change)
+  -- The row enters the list as tentative. scans.add_key then saves the real cause of the change.
   view:add_to_list(memo.DEFERRED, change.id, memo.TENTATIVE)
-  -- This adds the scan, and makes the entry certain if the change is.
   scans.add_key(view, memo.DEFERRED, change.id, change.cause)
 end
 

@@ -59,7 +59,8 @@ local function save_new_map(view)
 end
 
 -- If only a module was edited, release 0.7.0 would see no edit, because it compares only the texts.
--- Saving the old script's full digest, which differs from any that 0.7.0 computes, shows it one.
+-- Saving the old script's full digest, which differs from any that 0.7.0 computes, makes it notice
+-- the edit.
 local function show_edit_to_old_release(view)
   local has_same_text = is_edited(view) and view.last_build.saved_code == view.job.plan.text_code
   if has_same_text then versions.save_last_build(view, view.last_build) end

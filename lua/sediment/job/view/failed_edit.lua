@@ -19,16 +19,17 @@ local function do_all_groups_fail(view)
   return true
 end
 
--- Whether failures leave the view no row, and some of them have begun since the edit.
+-- Whether everything in the view fails, and some of those failures have begun since the edit.
 local function fails_entirely(view)
   local new_failure = view.memo:get(memo.NEW_FAILURE)
   if not new_failure then return false end
   local is_empty = view.out:is_committed_empty()
   local has_lost_results = new_failure == memo.LOST
   if is_empty and has_lost_results then return true end
-  -- A view that is not empty may have only the kept values of groups that all fail now.
   if has_failing_group(view) then return is_empty or do_all_groups_fail(view) end
-  return view.failure_count >= view.from.kv:count()
+  -- Only rows fail, and each has one entry in the list.
+  local row_count = view.from.kv:count()
+  return view.failure_count >= row_count
 end
 
 --- Whether the edit has failed in this view.

@@ -42,7 +42,7 @@ local function collect_members(view, key)
   local list = "[" .. table.concat(values, ",") .. "]"
   if not view.reduce then return list, nil end
   local text, failure = reduce(view, key, list)
-  if not (text or failure) then view.has_left_out = true end
+  if not (text or failure) then view.has_idle_change = true end
   return text, failure
 end
 
@@ -55,7 +55,8 @@ local function value_of_collect(view, key, total)
 end
 
 --- Returns the failure of `reduce` on the values of one row, if it also fails on the whole group.
---- Both are tried: a `reduce` may need several values, and the memo's values may be corrupt.
+--- The first failure alone would prove nothing, because `reduce` may need more values. Nor would
+--- the second, because the group's values come from a memo that may be corrupt.
 ---@param view sediment.view
 ---@param key string
 ---@param values string separated by commas
@@ -144,15 +145,23 @@ local function value_of_named_terms(terms, names)
   return "{" .. table.concat(members, ",") .. "}", nil
 end
 
+-- Returns the total of the group's plain integers, which are the amounts that are in no term.
+local function without_terms(total, terms)
+  local count = total.count
+  for _, term in pairs(terms) do count = count - term.count end
+  return { count = count, high = total.high, low = total.low, decimals = 0 }
+end
+
 -- Bad data can give a group both named and unnamed amounts, as when a row has an object where the
 -- others have a number. The group then fails, but keeps the total of its unnamed amounts.
 local function value_of_terms(terms, total)
   local names = check.sorted_keys(terms)
   if #names == 0 then return value_of_total(total) end
 
-  for _, term in pairs(terms) do total.count = total.count - term.count end
-  local has_plain_integers = total.count > 0
-  if has_plain_integers then return (value_of_total(total)), group_value.UNLIKE_AMOUNTS end
+  local plain_total = without_terms(total, terms)
+  if plain_total.count > 0 then
+    return (value_of_total(plain_total)), group_value.UNLIKE_AMOUNTS
+  end
 
   if not terms[""] then return value_of_named_terms(terms, names) end
   local text, failure = value_of_total(terms[""])

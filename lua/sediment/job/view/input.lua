@@ -13,8 +13,8 @@ local DECLINED = false
 --- An input's rows as of a commit: those of a cut, or those of a view with its uncommitted writes.
 ---@class sediment.view.rows
 ---@field get fun(self: any, key: string): string?
----@field take_changed_keys fun(self: any): string[] those in which the rows may differ from the
---- table, except the keys that earlier calls have returned
+---@field take_changed_keys fun(self: any): string[] returns the keys whose rows may differ from
+--- the table's, except the keys that an earlier call has returned
 
 ---@class sediment.view.input
 ---@field name string
@@ -27,9 +27,9 @@ local DECLINED = false
 ---@field decode fun(text: string): any
 ---@field has_tuples boolean a key of several parts is a tuple
 ---@field has_expiry boolean expired rows get tombstones
----@field has_read_deadline boolean since the last commit, although the input lacks `has_expiry`
----@field may_differ_from_file boolean the job may have seen a row otherwise than the table's file
---- shows it: it has read while the file was out of date, or the row may have expired
+---@field has_read_deadline boolean the job has read a row with a deadline, without `has_expiry`
+---@field may_differ_from_file boolean the table's file may lack a version of a row that the job has
+--- seen, because the job has read while that file was out of date, or has found the row expired
 ---@field edge_cache? sediment.view.edge_cache
 ---@field recent_keys? sediment.view.recent_keys
 local Input = {}

@@ -10,12 +10,12 @@ local passes = {}
 --- The first build of an empty view.
 passes.FIRST = "rows groups"
 
---- The first build of an empty `sum` or `collect`. A change may publish a group that a visit then
---- empties, so it also looks for strays.
+--- The first build of an empty `sum` or `collect`. It also looks for strays: a change may
+--- publish a group, which stays in the view if a visit then takes the group's last row away.
 passes.FIRST_WITH_GROUPS = "rows groups strays"
 
---- The usual rebuild. Its last phase rarely writes to the view. So when the pass ends, the job has
---- usually read all of the view's records, and reports no lag.
+--- The usual rebuild. The phase `failed` comes last because it rarely writes to the view. The job
+--- has then read all of the view's records by the end of the pass, and reports no lag.
 passes.FULL = "rows deleted groups strays failed"
 
 --- A repair, which first empties the memo,

@@ -36,7 +36,7 @@ local function describe_origin(job, topic, p)
   }
   if view then
     origin.foreign_from = view.own_writes:first_unhandled(p)
-    origin.visits_from = view.ends_before_rebuild[p] or 0 -- Without those ends, any record may be.
+    origin.visits_from = view.ends_before_rebuild[p] or 0
   end
   if input then origin.changes_from = input.handled:first_unhandled(p) end
   return origin

@@ -62,7 +62,8 @@ local function find_total_failure(view, trial)
   end
   -- No row has a result. A failure that the memo does not list may be the reason for that.
   if trial.new_failure then return trial.new_failure end
-  -- If the function has left some row out on purpose, known bad data is not the reason.
+  -- All failures are old ones. If the function has also succeeded for some row, it works, and the
+  -- view is empty on purpose.
   if trial.has_success then return nil end
   return trial.last_failure
 end
@@ -79,7 +80,7 @@ end
 -- A failure proves something only if the views that this one reads have results of this script.
 local function has_current_upstream(view)
   for _, upstream in ipairs(view.upstream) do
-    -- A map whose edit has failed has the new results of all rows that do not fail.
+    -- If the edit has failed in a map, that map still has the new value of each row that succeeds.
     local is_failed_map = upstream.kind == "map" and upstream.blamed_count > 0
     local has_new_results = not upstream.phases or is_failed_map
     local was_built = upstream.memo:get(memo.VERSION) ~= nil
@@ -98,9 +99,9 @@ end
 
 --- Raises if a repair would empty a view. Otherwise it returns the views that may be repaired.
 ---
---- A view may fail only because it reads another view that still has the old script's rows. Neither
---- it nor its readers are repaired. They get an ordinary rebuild, which keeps their results if they
---- still fail on the new rows.
+--- If a view reads another view that still has the old script's rows, those may be what it fails
+--- on. Then neither it nor its readers are repaired. They get an ordinary rebuild, which keeps
+--- their results if they still fail on the new rows.
 ---@param job sediment.view.job
 ---@return table<sediment.view, boolean>
 function repair.check(job)

@@ -16,7 +16,8 @@ local rows = {}
 ---@class sediment.view.row_change
 ---@field id string
 ---@field cause sediment.view.cause
----@field list? string the list of the memo that has named the row; nil if the row was written
+---@field list? string the list of the memo in which the job has found the row; nil if the row's own
+--- record has caused the change
 
 local function store_call(view, publisher)
   local call = view.call
@@ -54,14 +55,18 @@ local function update_all_keys(view, change, old_facts)
   end
 end
 
+-- readiness.lua needs to know whether an empty view is empty on purpose, or only by failures.
+local function note_if_idle(view)
+  local is_idle = not view.call.failure and not ledger.has_results(view)
+  if is_idle then view.has_idle_change = true end
+end
+
 ---@param view sediment.view
 ---@param change sediment.view.row_change
 function rows.change(view, change)
   local text = view.from:read(change.id)
   view.call:run(change.id, text)
-  if not view.is_ready and text and not view.call.failure and not ledger.has_results(view) then
-    view.has_left_out = true
-  end
+  if text and not view.is_ready then note_if_idle(view) end
   if not view.job.is_building then return store_call(view, "commit") end
 
   local old_facts = view:saved_facts(change.id)
@@ -70,9 +75,9 @@ function rows.change(view, change)
   update_all_keys(view, change, old_facts)
 end
 
---- After an edit, a visit may keep the results of a row that the input lacks. But if the row was
---- really deleted, and the job has skipped that record, its results must go. This applies such a
---- deletion as a change, unless the edit itself may be the reason why the input lacks the key.
+--- After an edit, the input can lack a row of the memo for two reasons. The edit may have changed
+--- the input, and visits then protect the row's results. Or the row was deleted, and the job has
+--- skipped that record. This handles the second case, by applying the deletion as a change.
 ---@param view sediment.view
 ---@param id string
 function rows.apply_missed_deletion(view, id)

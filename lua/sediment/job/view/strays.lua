@@ -25,8 +25,9 @@ end
 ---@param id string
 function strays.remove_deleted_row(view, id)
   if view.from:read(id) then return end
+  -- The first call acts only on a real deletion after an edit. The visit covers all other cases.
   rows.apply_missed_deletion(view, id)
-  rows.visit(view, id, "pass") -- This removes the results if that call has not.
+  rows.visit(view, id, "pass")
 end
 
 --- For a pass. Removes a key of the view if it is a stray.

@@ -112,7 +112,7 @@ function topics.lock_views(run)
   end
 end
 
---- No record reports the rows that delete_records removes, but this sum changes.
+--- delete_records removes rows without writing tombstones. The job notices that by this sum.
 --- It raises `unknown_topic` if a topic was deleted.
 ---@param list sediment.topic[]
 ---@return number

@@ -51,9 +51,12 @@ local function save_total(view, memo_key)
   view.ledger:clear_pending(memo_key)
   local text = count > 0 and ("%d %d %d"):format(count, high, low) or nil
   -- The terms of one group are read as a range, whose prefix ends with the key's last slash.
-  local is_term = memo.has_prefix(memo_key, memo.TERM)
-  local prefix = is_term and memo_key:match "^.*/" or ""
-  view.memo:set_in_range(prefix, memo_key:sub(#prefix + 1), text)
+  local terms_prefix = memo.has_prefix(memo_key, memo.TERM) and memo_key:match "^.*/"
+  if terms_prefix then
+    view.memo:set_in_range(terms_prefix, memo_key:sub(#terms_prefix + 1), text)
+  else
+    view.memo:set(memo_key, text)
+  end
   return count
 end
 

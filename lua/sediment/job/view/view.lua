@@ -19,7 +19,7 @@ local BYTES_MAX = 12 * 1024 * 1024 -- A commit has room for this much, besides i
 ---@field name string
 ---@field kind "map"|"index"|"sum"|"collect"
 ---@field has_groups boolean its kind is `sum` or `collect`
----@field f function the script's function of that name
+---@field f function the script's `map`, `index`, `sum` or `collect`
 ---@field reduce? function
 ---@field decimals integer
 ---@field from sediment.view.input has its rows
@@ -43,7 +43,7 @@ local BYTES_MAX = 12 * 1024 * 1024 -- A commit has room for this much, besides i
 ---@field has_used_extension boolean in this run
 ---@field summary sediment.view.summary
 ---@field is_ready boolean see readiness.lua
----@field has_left_out boolean in this run, a change or `reduce` has succeeded without a result
+---@field has_idle_change boolean in this run, a change or `reduce` has succeeded without a result
 ---
 --- Its rebuild:
 ---@field state sediment.view.state
@@ -120,7 +120,7 @@ function View.open(job, name, declared)
     due_groups = {},
     group_causes = {},
     has_used_extension = false,
-    has_left_out = false,
+    has_idle_change = false,
     state = states.current,
     rows_done = 0,
     has_visited_rows = false,

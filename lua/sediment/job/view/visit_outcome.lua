@@ -36,16 +36,17 @@ local visit_outcome = {}
 ---@param visit sediment.view.failed_visit
 local function is_blamed(visit)
   if visit.loses_result or visit.is_still_blamed then return true end
-  -- A replacement reads rows that no view had before, so its failures never lose a result. But such
-  -- a row may stand in for one that had a result before the edit. So any new failure counts.
+  -- Say that an edit changes a view's `from` to a table with other keys. No failing row then has an
+  -- old result to lose, although the view is about to lose all that it had. So in a replacement,
+  -- each new failure is blamed.
   return visit.is_in_replacement and not visit.has_failed_before
 end
 
 -- ---- reading ----
 
 -- If the edit has renamed the view, its earlier failures are in the memo of its old name. That name
--- is not known, so this looks into each old memo that may be the right one. Such a memo has the
--- same input as this view, or else an input that is gone, and may thus have been renamed too.
+-- is not known, so this looks into the memo of each old view that had the same input. It also
+-- accepts an old view whose input is gone, since the edit may have renamed that input as well.
 local function has_failed_before(view, name)
   for old_memo, old_input in pairs(view.job.old_memos) do
     local has_same_input = old_input == view.from.name
@@ -61,9 +62,11 @@ end
 ---@return sediment.view.failed_visit
 local function describe_failed_visit(view, visit)
   local is_in_replacement = view.edit.replacements[view] == true
+  -- In a view that the edit has added, a failure is blamed only while the view is a replacement.
+  local is_old_view = view.last_build ~= nil
   return {
     loses_result = visit.loses_result,
-    is_still_blamed = view.last_build ~= nil and failures.is_blamed(view, visit.name),
+    is_still_blamed = is_old_view and failures.is_blamed(view, visit.name),
     is_in_replacement = is_in_replacement,
     has_failed_before = is_in_replacement and has_failed_before(view, visit.name),
   }
@@ -89,8 +92,8 @@ end
 local function describe_row_visit(view, lost_facts)
   local call = view.call
   local visit = { name = failures.of_row(call.id), failure = call.failure, loses_result = false }
-  -- A row that merely leaves a group loses nothing. Readers see only the groups, and each group is
-  -- protected by its own visit. Keeping the row's old value could even make a new `reduce` fail.
+  -- A row may always move out of a group, so that does not count as a loss. Readers see only the
+  -- groups, and each group is protected by its own visit.
   if view.has_groups and not call.failure then return visit end
 
   local _, has_entry = view.ledger:results()

@@ -42,8 +42,8 @@ end
 local function take_scan_slice(job, scan)
   local run = job.run
   if needs_commit_first(scan) then schedule.commit(run) end
-  -- Each record can add keys to the list CHANGED, so its scan must not fall behind. It gets all the
-  -- time of the step instead of a short slice, and lets other coroutines run between its keys.
+  -- Each record can add keys to the list CHANGED, so its scan must not fall behind. Its slice
+  -- therefore lasts until the program's call must return, instead of until the usual pause.
   if scan.prefix == memo.CHANGED then run.pause_at = run.return_at end
   schedule.note_change(run)
   scan.turn = job.turns
@@ -100,8 +100,8 @@ local function conclude(job)
   schedule.commit(run)
   job.rounds = nil
   job.failure = not job.busy_view and failed_edit.describe(job) or nil
-  local has_verdict = job.failure ~= nil or job.loading.state ~= "done"
-  run.unsaved = has_verdict -- It makes the job commit even without writes.
+  -- The job's record has both of these, so the next commit is needed even without writes.
+  run.unsaved = job.failure ~= nil or job.loading.state ~= "done"
   job.loading:note_caught_up()
   schedule.commit(run)
   if job.failure and not run.host.outlives_failed_edit then end_run_with_failure(job) end
@@ -123,7 +123,7 @@ local function poll(job)
   local newly_ready_inputs = job.readiness:poll()
   if newly_ready_inputs > 0 then schedule.note_change(run) end
   -- `sediment run` starts background maintenance only after its backlog, but rows expire meanwhile.
-  local delays_maintenance = run.host.on_caught_up ~= nil
+  local delays_maintenance = run.host.on_caught_up ~= nil -- That hook is what starts it.
   if delays_maintenance then topics.sweep_expired(run.script, run.options) end
 end
 
