@@ -66,7 +66,7 @@ local function advice_for(amount, decimals)
   return ""
 end
 
--- A number gets as many digits as it needs, since the last one may be what is wrong with it.
+-- Shows a number with the fewest digits that identify it, so that the message hides no decimal.
 local function show(amount)
   if type(amount) ~= "number" then return check.shown(amount) end
   for _, format in ipairs { "%.15g", "%.16g" } do

@@ -20,7 +20,7 @@ local TOTALS_BYTES_MAX = 16 * 1024 * 1024 -- about 130,000 groups
 -- none, so the estimate is at most this many times the keys so far.
 local GROWTH_MAX = 64
 
--- It is also at most the free disk space divided by this, so unused room takes at most 2% of that.
+-- Each key of the estimate also needs this much free disk space, about 50 times the room it takes.
 local DISK_BYTES_PER_KEY = 1000
 
 --- Whether the view is blank, and its pass has begun.
@@ -32,7 +32,7 @@ function blank.is_filling(view)
   return view.is_blank and (is_in_first_phase or is_past_first_phase)
 end
 
---- Call it before anything but the visits of the phase `rows` writes to the view.
+--- Ends the view's blankness. Call it before any write that is not a visit of the phase `rows`.
 ---@param view sediment.view
 function blank.finish(view)
   view.is_blank = false

@@ -61,7 +61,7 @@ function budget.restart_if_late(job)
   job.pace()
   if run.now() < run.return_at then return end
   run.is_script_current = true -- The next run need not load the script again.
-  run.trials = run.options.trials -- It also gets the progress of repair.lua.
+  run.trials = run.options.trials -- The run hands the progress of repair.lua to the next.
   errors.fail(RESTART, "the start of the views continues")
 end
 

@@ -25,7 +25,8 @@ local change_outcome = {}
 ---@field has_failed boolean
 ---@field has_gap boolean a busy view is new, or lacks a key that the function has looked up
 ---@field has_results boolean
----@field reads_other_busy_view boolean it has read a busy view whose change is not this one's cause
+---@field reads_other_busy_view boolean it has read a busy view besides the one whose key was
+--- written
 
 --- Whether a change must wait until the busy views are rebuilt. Such a view can lack a key or have
 --- a value of the old script, so a failure or a missing result proves nothing yet.
@@ -49,8 +50,8 @@ local function is_blamed(change)
   -- A row that fails on its own update, or on the deletion of a joined row, counts as bad data.
   if not change.is_joined_update then return false end
   if change.is_still_blamed then return true end
-  -- Normally the row's visit would fail too, and be blamed for losing a result. But this change
-  -- removes that result first, so it has to take the blame itself.
+  -- A visit is blamed only if it would lose a result. This change removes the result before the
+  -- visit, so the failure is blamed now, or the edit would never be found to fail.
   return change.loses_result and change.is_before_pass
 end
 
@@ -112,7 +113,8 @@ end
 -- ---- writing ----
 
 local function defer(view, change)
-  -- The row enters the list as tentative. scans.add_key then saves the real cause of the change.
+  -- A key that is listed as certain stays so. The row is therefore first listed as tentative, and
+  -- scans.add_key then makes it certain if this change is.
   view:add_to_list(memo.DEFERRED, change.id, memo.TENTATIVE)
   scans.add_key(view, memo.DEFERRED, change.id, change.cause)
 end
@@ -157,8 +159,8 @@ end
 function change_outcome.note_for_readers(view, key, cause)
   local job = view.job
   if not view.has_unbuilt_reader then return end
-  -- In a job's first build the readers are still empty, so they have no results to update. A job
-  -- that was complete once, has been edited, or has resumed at old positions is past that build.
+  -- In a job's first build the readers are still empty, so they have no results to update. Each of
+  -- these three facts shows that an earlier build has ended.
   local is_past_first_build = job.was_complete or job.edit or job.has_all_records
   if is_past_first_build then scans.add_key(view, memo.CHANGED, key, cause) end
 end

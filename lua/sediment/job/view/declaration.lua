@@ -94,7 +94,7 @@ local function combination_problem(declared)
   end
 end
 
--- For the name of a view or of an input. That of a view must leave room for the memo's suffix.
+-- For the name of a view or of an input. A view's name must also be legal with the memo's suffix.
 local function name_problem(views, name)
   local longest_name = views[name] and name .. declaration.MEMO or name
   for _, topic_name in ipairs { longest_name, name } do

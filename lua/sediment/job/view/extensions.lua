@@ -12,8 +12,8 @@ local extensions = {}
 --- Whether the memo may have keys of an extension.
 ---@alias sediment.view.extensions
 ---| "none"
----| "left over" # only from before the present rebuild, which removes them
----| "used" # since the last rebuild began
+---| "left over" # an earlier script has used one, and the present rebuild removes those keys
+---| "used" # the script has used one since the last rebuild began
 
 local SUFFIXES = { ["left over"] = "", used = memo.USED }
 
@@ -22,7 +22,8 @@ local SUFFIXES = { ["left over"] = "", used = memo.USED }
 function extensions.load(view)
   local id, suffix = (view.memo:get(memo.MARKED) or ""):match "(%S+)(.*)"
   if not id then return "none" end
-  -- This release never writes both keys, but a repair by 0.7.0 adds TOPIC.
+  -- This release never writes both keys, but a repair by 0.7.0 adds TOPIC. That repair uses no
+  -- extension, so any keys of one are left over.
   local has_old_release_begun_repair = view.memo:get(memo.TOPIC) ~= nil
   if suffix == "" or has_old_release_begun_repair then return "left over" end
   return "used"

@@ -24,7 +24,7 @@ local function fails_entirely(view)
   local new_failure = view.memo:get(memo.NEW_FAILURE)
   if not new_failure then return false end
   local is_empty = view.out:is_committed_empty()
-  local has_lost_results = new_failure == memo.LOST
+  local has_lost_results = new_failure == memo.LOST -- A failed change has removed a result.
   if is_empty and has_lost_results then return true end
   if has_failing_group(view) then return is_empty or do_all_groups_fail(view) end
   -- Only rows fail, and each has one entry in the list.

@@ -54,9 +54,9 @@ local function value_of_collect(view, key, total)
   return collect_members(view, key)
 end
 
---- Returns the failure of `reduce` on the values of one row, if it also fails on the whole group.
---- The first failure alone would prove nothing, because `reduce` may need more values. Nor would
---- the second, because the group's values come from a memo that may be corrupt.
+--- Tests whether `reduce` is broken, and returns its failure if so. It must fail on the values of
+--- one row, and also on those that the memo has for the group. One row's values alone may be too
+--- few for it, and the memo's may be corrupt.
 ---@param view sediment.view
 ---@param key string
 ---@param values string separated by commas
@@ -89,8 +89,8 @@ local function value_of_total(total)
   local count, high, low, decimals = total.count, total.high, total.low, total.decimals
   local sum = high * 2 ^ 32 + low
   -- A sum with decimals is written digit by digit, so only its high part must be exact.
-  local must_be_exact = decimals > 0 and high or sum
-  if math.abs(must_be_exact) >= EXACT then return nil, "the sum has reached 2^53" end
+  local exact_part = decimals > 0 and high or sum
+  if math.abs(exact_part) >= EXACT then return nil, "the sum has reached 2^53" end
   if decimals == 0 then return ('{"count":%d,"sum":%d}'):format(count, sum), nil end
   return ('{"count":%d,"sum":%s}'):format(count, amounts.to_text(high, low, decimals)), nil
 end

@@ -1,5 +1,5 @@
--- Tracks the records of a topic that the job has handled without having read them, so that it can
--- skip them later. These are the job's own writes, and the records that a commit has read ahead.
+-- Tracks the records of a topic that need no more handling when the job's consumer reaches them.
+-- These are the job's own writes, and the records that a commit has read ahead.
 --
 -- A commit does not return the offsets of its writes. But if the job had handled all earlier
 -- records, and the topic has grown by exactly the number of its writes, then all are its own.

@@ -143,8 +143,8 @@ function Input:secure()
     tasks.enable_expiry(self.topic)
     self.has_expiry, self.has_read_deadline = true, false
   end
-  -- The job reads current rows, which may not be durable yet. They must be before their results
-  -- are.
+  -- The job reads current rows, which may not be durable yet. They must become durable before their
+  -- results do.
   must(waits.flush_all(self.topic))
 end
 

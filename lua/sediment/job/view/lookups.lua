@@ -30,6 +30,7 @@ end
 local function note_gap(view, input_name, text)
   local busy_view = lookups.note_busy_view(view, input_name)
   if not busy_view then return end
+  -- A view that has never been complete may still lack rows, even if this lookup has found one.
   local is_new_view = busy_view.last_build == nil
   if is_new_view or not text then view.call.has_gap = true end
 end

@@ -48,8 +48,8 @@ end
 --- opened. It can take several runs.
 ---@param job sediment.view.job
 function memo_files.build_missing(job)
-  -- An open map holds the state of its sort, so it must outlive a run that ends early. The table of
-  -- the views' locks does that, and all that it has is closed when the job ends.
+  -- An open map holds the state of its sort, so it must outlive a run that ends early. It is
+  -- therefore kept among the views' locks, which last until the job ends.
   local open_maps = job.run.options.locks.views
   for i, name in ipairs(list_topics(job)) do
     open_maps[i] = open_maps[i] or open_map(job.run.options.store, name)

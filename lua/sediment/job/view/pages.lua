@@ -17,7 +17,7 @@ local SLICE_PAGES = 10
 ---@field kv table
 ---@field prefix string
 ---@field after? string the suffix after which a slice begins
----@field except? table a kv; a page may omit each suffix that is a key of it
+---@field except? table a kv; to save time, a page may omit the suffixes that are keys of that table
 
 -- For a table that has no current file, which the function in C needs.
 local function read_keys(range, after_key, page)

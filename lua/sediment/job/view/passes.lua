@@ -10,18 +10,19 @@ local passes = {}
 --- The first build of an empty view.
 passes.FIRST = "rows groups"
 
---- The first build of an empty `sum` or `collect`. It also looks for strays: a change may
---- publish a group, which stays in the view if a visit then takes the group's last row away.
+--- The first build of an empty `sum` or `collect`. It also looks for strays: if a change publishes
+--- a group and a visit then empties it, the memo no longer has that group, so the phase `groups`
+--- cannot remove it from the view.
 passes.FIRST_WITH_GROUPS = "rows groups strays"
 
 --- The usual rebuild. The phase `failed` comes last because it rarely writes to the view. The job
 --- has then read all of the view's records by the end of the pass, and reports no lag.
 passes.FULL = "rows deleted groups strays failed"
 
---- A repair, which first empties the memo,
+--- A repair. Its phase `memo` empties the memo.
 passes.REPAIR = "memo rows groups strays failed"
 
---- and what is left of it while it fills the memo again.
+--- The rest of a repair, after the phase `memo`. Its phase `rows` fills the memo again.
 passes.REFILL = "rows groups strays failed"
 
 --- Whether a repair has yet to fill the memo, so that it cannot be trusted.

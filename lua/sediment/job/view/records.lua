@@ -2,7 +2,7 @@
 --
 -- A topic can have two roles, and a view that other views read has both:
 --  * A record of an input is a change for the views that read it.
---  * A record of a view that the job has not written is an outside write, which the job undoes.
+--  * A record in a view that comes from another writer is an outside write, which the job undoes.
 local budget = require "sediment.job.view.budget"
 local changes = require "sediment.job.view.changes"
 local errors = require "sediment.base.errors"

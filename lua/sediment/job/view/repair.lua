@@ -53,7 +53,7 @@ local function try_row(view, trial, id)
   return "none"
 end
 
--- Returns the failure for which the view would be empty, or nil if there is no such failure.
+-- Returns a failure if the view would be empty because of failures, and otherwise nil.
 local function find_total_failure(view, trial)
   for id in view.from.kv:range { after = trial.after } do
     if try_row(view, trial, id) == "result" then return nil end
@@ -68,7 +68,7 @@ local function find_total_failure(view, trial)
   return trial.last_failure
 end
 
--- Whether the view has rows, or one of the views that read it, even indirectly.
+-- Whether this view, or any view that reads it directly or indirectly, has rows.
 local function has_rows_to_lose(view)
   local input = view.job.inputs[view.name]
   for _, reader in ipairs(input and input.readers or {}) do
@@ -77,15 +77,19 @@ local function has_rows_to_lose(view)
   return not view.out:is_committed_empty()
 end
 
--- A failure proves something only if the views that this one reads have results of this script.
+-- Whether a view has the results of the present script.
+local function has_present_results(view)
+  local was_built = view.memo:get(memo.VERSION) ~= nil
+  if not was_built or versions.has_new_script(view.job) then return false end
+  if not view.phases then return true end
+  -- A map whose edit has failed is not current, but it has the new value of each row that succeeds.
+  return view.kind == "map" and view.blamed_count > 0
+end
+
+-- The script is at fault for a view's failures only if it has also computed that view's inputs.
 local function has_current_upstream(view)
   for _, upstream in ipairs(view.upstream) do
-    -- If the edit has failed in a map, that map still has the new value of each row that succeeds.
-    local is_failed_map = upstream.kind == "map" and upstream.blamed_count > 0
-    local has_new_results = not upstream.phases or is_failed_map
-    local was_built = upstream.memo:get(memo.VERSION) ~= nil
-    local has_same_script = not versions.has_new_script(view.job)
-    if not (has_new_results and was_built and has_same_script) then return false end
+    if not has_present_results(upstream) then return false end
   end
   return true
 end
@@ -106,6 +110,8 @@ end
 ---@return table<sediment.view, boolean>
 function repair.check(job)
   local options, repairable = job.run.options, {}
+  -- The options are passed from run to run, so a long trial resumes. Views are opened anew in each
+  -- run, so it is stored by the view's place in the plan.
   options.trials = options.trials or {}
   for i, view in ipairs(job.views) do
     options.trials[i] = options.trials[i] or { group_failures = {}, has_success = false }

@@ -76,8 +76,9 @@ function rows.change(view, change)
 end
 
 --- After an edit, the input can lack a row of the memo for two reasons. The edit may have changed
---- the input, and visits then protect the row's results. Or the row was deleted, and the job has
---- skipped that record. This handles the second case, by applying the deletion as a change.
+--- `from` or the view that it names, and visits then protect the row's results. Or the row was
+--- deleted, and the job has skipped that record. This handles the second case, by applying the
+--- deletion as a change.
 ---@param view sediment.view
 ---@param id string
 function rows.apply_missed_deletion(view, id)

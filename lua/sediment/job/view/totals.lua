@@ -1,9 +1,9 @@
 -- The totals of the groups of `sum` and `collect`.
 --
--- A total is a count of amounts, and their sum as high * 2^32 + low. The sum thus stays exact when
--- it grows beyond 2^53, and is right again once it has come back. For `collect`, each amount is the
--- size of a value. A sum with decimals or names also has a total for each of its terms, which
--- group_value.lua combines.
+-- A total is a count of amounts, and their sum as high * 2^32 + low. A sum beyond 2^53 fails its
+-- group, but these two parts stay exact, so the group recovers if the sum falls again. For
+-- `collect`, each amount is the size of a value. A sum with decimals or names also has a total for
+-- each of its terms, which group_value.lua combines.
 --
 -- The memo has the committed totals. The ledger has what has been added since, until `totals.save`.
 local failures = require "sediment.job.view.failures"
@@ -60,8 +60,8 @@ local function save_total(view, memo_key)
   return count
 end
 
--- Iterates over the totals that the ledger has changed or touched. Each comes with an index, its
--- key in the memo, and whether the next commit is to publish it.
+-- Iterates over the totals that rows have changed, or that groups.touch has marked. Each comes with
+-- an index, its key in the memo, and whether the next commit is to publish it.
 local function changed_totals(ledger) return ledger.next_group, ledger, 0 end
 
 --- Writes all changed totals to the memo, and adds to `view.due_groups` those that the next commit

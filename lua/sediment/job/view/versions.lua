@@ -5,9 +5,9 @@
 --   MODULES   the full digest of that script, if it has modules
 --
 -- A script's digest, its `code`, has two parts: a digest of its text, and a digest of the modules
--- that it requires. Release 0.7.0 computes only the first part, and would take a longer digest for
--- an edit. So once a rebuild has ended, VERSION and COMPLETE have only the first part, and MODULES
--- has both.
+-- that it requires. Release 0.7.0 computes only the first part, and would mistake a longer digest
+-- for an edit. So once a rebuild has ended, VERSION and COMPLETE have only the first part, and
+-- MODULES has both.
 local check = require "sediment.base.check"
 local core = require "sediment.core"
 local memo = require "sediment.job.view.memo"

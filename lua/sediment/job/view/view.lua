@@ -24,7 +24,7 @@ local BYTES_MAX = 12 * 1024 * 1024 -- A commit has room for this much, besides i
 ---@field decimals integer
 ---@field from sediment.view.input has its rows
 ---@field with table<string, sediment.view.input> those in which its function may look keys up
----@field upstream sediment.view[] the views of the same job among all of those
+---@field upstream sediment.view[] its inputs that are views of the same job
 ---
 --- Its tables, and how they are written:
 ---@field out sediment.view.buffer the view itself
@@ -36,14 +36,15 @@ local BYTES_MAX = 12 * 1024 * 1024 -- A commit has room for this much, besides i
 ---@field own_writes sediment.view.handled_records in its topic
 ---@field scans table<string, sediment.view.scan> by prefix
 ---@field due_groups string[] those that the next commit publishes
----@field group_causes table<string, sediment.view.cause> of those that changes reach in a rebuild
+---@field group_causes table<string, sediment.view.cause> during a rebuild: the groups that a change
+--- has reached since the last commit
 ---@field failure_count integer of its rows and groups
 ---@field blamed_count integer of those failures
 ---@field extensions sediment.view.extensions as the memo has it
 ---@field has_used_extension boolean in this run
 ---@field summary sediment.view.summary
 ---@field is_ready boolean see readiness.lua
----@field has_idle_change boolean in this run, a change or `reduce` has succeeded without a result
+---@field has_idle_change boolean a change of a row, or `reduce`, has been idle in this run
 ---
 --- Its rebuild:
 ---@field state sediment.view.state
@@ -151,7 +152,8 @@ function View:has_map_value(id) return self.may_have_map_values and self.out:get
 function View:accounts_for(key)
   if self.has_groups then return totals.has_group(self, key) end
   if self.kind == "map" then return self.from:read(key) ~= nil end
-  -- The ledger is faster, but it finds only most of an index's entries.
+  -- The ledger's check is a fast path. It cannot read a memo without a current file, nor decode a
+  -- row's key that has escapes, so Lua checks again if it finds nothing.
   if self.ledger:has_entry(self.memo.kv.source, key) then return true end
   local id = tuple.last(key)
   return memo.result_keys(self:saved_facts(id))[key] == true

@@ -21,7 +21,7 @@ local visit_outcome = {}
 ---@field name string as in failures.lua
 ---@field failure? string
 ---@field loses_result boolean the view has a result that the new results lack
----@field leaves_row_out? boolean a row loses a result, and has no entry or map value any more
+---@field leaves_row_out? boolean the row loses a result, and would have no key in the view any more
 
 -- ---- deciding ----
 
@@ -45,8 +45,8 @@ end
 -- ---- reading ----
 
 -- If the edit has renamed the view, its earlier failures are in the memo of its old name. That name
--- is not known, so this looks into the memo of each old view that had the same input. It also
--- accepts an old view whose input is gone, since the edit may have renamed that input as well.
+-- is not known, so this tries each old memo that fits. A memo fits if its view had the same input,
+-- or if that input may have been renamed too.
 local function has_failed_before(view, name)
   for old_memo, old_input in pairs(view.job.old_memos) do
     local has_same_input = old_input == view.from.name
@@ -62,7 +62,7 @@ end
 ---@return sediment.view.failed_visit
 local function describe_failed_visit(view, visit)
   local is_in_replacement = view.edit.replacements[view] == true
-  -- In a view that the edit has added, a failure is blamed only while the view is a replacement.
+  -- Earlier blame counts only in a view that has old results to protect.
   local is_old_view = view.last_build ~= nil
   return {
     loses_result = visit.loses_result,
@@ -134,7 +134,7 @@ end
 ---@return sediment.view.outcome
 function visit_outcome.handle(view, visit)
   if visit.failure then return handle_failure(view, visit) end
-  -- The old failure ends first, because it may be the last one that has made the edit fail.
+  -- This comes first, because ending the last blamed failure also ends the failure of the edit.
   failures.set(view, visit.name, nil)
   if visit.loses_result then return visit_outcome.handle_removal(view) end
   return "replace"

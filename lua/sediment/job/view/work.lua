@@ -1,5 +1,6 @@
 -- What a job with views does after the reads of each step. It takes one slice of the rebuild or of
--- a scan, polls what no record reports, and draws conclusions once the views have caught up.
+-- a scan, polls the mirrors and the views of other jobs, and draws conclusions once the views have
+-- caught up.
 local Rounds = require "sediment.job.view.rounds"
 local budget = require "sediment.job.view.budget"
 local changes = require "sediment.job.view.changes"
@@ -100,7 +101,8 @@ local function conclude(job)
   schedule.commit(run)
   job.rounds = nil
   job.failure = not job.busy_view and failed_edit.describe(job) or nil
-  -- The job's record has both of these, so the next commit is needed even without writes.
+  -- A failed edit and the state of loading are saved in the job's record, so they need a commit
+  -- even if no view was written.
   run.unsaved = job.failure ~= nil or job.loading.state ~= "done"
   job.loading:note_caught_up()
   schedule.commit(run)
@@ -122,8 +124,9 @@ local function poll(job)
   job.loading:poll()
   local newly_ready_inputs = job.readiness:poll()
   if newly_ready_inputs > 0 then schedule.note_change(run) end
-  -- `sediment run` starts background maintenance only after its backlog, but rows expire meanwhile.
-  local delays_maintenance = run.host.on_caught_up ~= nil -- That hook is what starts it.
+  -- `sediment run` starts background maintenance only once it has caught up with its inputs. Rows
+  -- expire before that too, so the job removes them itself.
+  local delays_maintenance = run.host.on_caught_up ~= nil
   if delays_maintenance then topics.sweep_expired(run.script, run.options) end
 end
 
