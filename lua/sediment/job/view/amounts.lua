@@ -129,7 +129,7 @@ end
 --- come from a long division by 10.
 ---@param high number
 ---@param low number
----@param decimals integer
+---@param decimals integer at least 1
 ---@return string
 function amounts.to_text(high, low, decimals)
   -- -(high * BASE + low) equals (-high - 1) * BASE + (BASE - low), whose parts are not negative.

@@ -16,20 +16,18 @@ local blank = {}
 local SORT_STEPS = 30 -- in one slice
 local TOTALS_BYTES_MAX = 16 * 1024 * 1024 -- about 130,000 groups
 
--- The view's file is sized for the keys that all rows are expected to give. The later rows may give
--- none, so the estimate is at most this many times the keys so far.
+-- Two limits for reserve_keys. It reserves at most this many times the keys that the view has,
 local GROWTH_MAX = 64
 
--- Each key of the estimate also needs this much free disk space, about 50 times the room it takes.
+-- and at most one key for this many free bytes of the disk, so that it cannot fill the disk.
 local DISK_BYTES_PER_KEY = 1000
 
 --- Whether the view is blank, and its pass has begun.
 ---@param view sediment.view
 ---@return boolean
 function blank.is_filling(view)
-  local is_in_first_phase = view.after ~= nil
-  local is_past_first_phase = view.has_visited_rows
-  return view.is_blank and (is_in_first_phase or is_past_first_phase)
+  local has_begun_phase = view.after ~= nil
+  return view.is_blank and (has_begun_phase or view.has_visited_rows)
 end
 
 --- Ends the view's blankness. Call it before any write that is not a visit of the phase `rows`.
@@ -64,8 +62,8 @@ end
 
 -- ---- commits ----
 
--- The view's own file stays current for its readers. It is sized for all rows, so that it need not
--- be rehashed again and again.
+-- The view's own file stays current for its readers. This estimates from the rows so far how many
+-- keys it will have, and reserves room for those, so that it need not be rewritten again and again.
 local function reserve_keys(view)
   local growth = math.min(view.from.kv:count() / view.rows_done, GROWTH_MAX)
   local affordable_keys = core.disk_room(view.job.run.options.store) / DISK_BYTES_PER_KEY

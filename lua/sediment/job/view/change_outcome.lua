@@ -160,7 +160,7 @@ function change_outcome.note_for_readers(view, key, cause)
   local job = view.job
   if not view.has_unbuilt_reader then return end
   -- In a job's first build the readers are still empty, so they have no results to update. Each of
-  -- these three facts shows that an earlier build has ended.
+  -- these three fields shows that an earlier build has ended.
   local is_past_first_build = job.was_complete or job.edit or job.has_all_records
   if is_past_first_build then scans.add_key(view, memo.CHANGED, key, cause) end
 end

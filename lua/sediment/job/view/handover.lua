@@ -42,7 +42,7 @@ local function may_end_failure(script, options)
 end
 
 --- For the command. Returns once it has the group's lock, or once it is clear that it will not get
---- it. `runner.unlock` ends the request.
+--- it. Both locks are kept in `options.locks`, and released when the job ends.
 ---@param script table
 ---@param options sediment.job.options
 ---@param host sediment.job.host

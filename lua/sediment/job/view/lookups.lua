@@ -13,8 +13,8 @@ local DEPTH_MAX = 40000
 ---@return any nothing it never returns
 local function fail(message, ...) error(message:format(...), 0) end
 
---- Notes that the present call reads an input. While both that input and the reading view are being
---- rebuilt, the call's results may be premature. Returns the input's view in that case.
+--- Notes that the present call reads an input. If that input is a busy view, and `view` is busy
+--- too, the call's results may be premature. It then returns that input.
 ---@param view sediment.view
 ---@param input_name string
 ---@return sediment.view?
@@ -27,6 +27,7 @@ function lookups.note_busy_view(view, input_name)
   return upstream
 end
 
+-- A *gap* is a row that a busy view may lack only because its rebuild has not ended.
 local function note_gap(view, input_name, text)
   local busy_view = lookups.note_busy_view(view, input_name)
   if not busy_view then return end

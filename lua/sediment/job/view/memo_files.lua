@@ -11,7 +11,7 @@ local memo_files = {}
 
 --- Takes one step of the build.
 ---@param map any the table's file
----@param progress table empty at first; each step updates it
+---@param progress table empty at first; each step saves there what the next one needs
 ---@return "more"|"done"
 function memo_files.build_step(map, progress)
   local may_wait = false
@@ -38,6 +38,7 @@ end
 local function build(job, map)
   local progress = {}
   map:require_order()
+  -- A map has a count as soon as it has a file.
   while not map:count() and memo_files.build_step(map, progress) == "more" do
     budget.restart_if_late(job)
   end

@@ -1,4 +1,4 @@
--- Finds out when the records that the inputs have now have reached all views.
+-- Finds out when the inputs' present records have reached all views.
 --
 -- In a *round*, the job reads all of its topics up to the ends that they had when the round began,
 -- commits, and finishes the scans that those records have caused. What one round writes to a view
@@ -9,7 +9,7 @@
 ---@field ends fun(): sediment.job.offsets? of the inputs and the views
 ---@field has_reached fun(goal: sediment.job.offsets): boolean
 ---@field commit function
----@field status fun(): sediment.view.status? of the last commit; nil while no round may end
+---@field status fun(): sediment.view.status? of the last commit; nil during a rebuild
 ---@field trusts_cut? boolean one consistent commit is enough, since it has brought all views up
 --- to date; the job may still have its own writes to read
 

@@ -8,15 +8,18 @@ local visit_outcome = require "sediment.job.view.visit_outcome"
 
 local strays = {}
 
+-- The last argument of rows.visit says what publishes the groups that the visit changes.
+local NEXT_COMMIT, THIS_PASS = "commit", "pass"
+
 --- Gives a key the value that the rows imply, or removes it.
 ---@param view sediment.view
 ---@param key string
 function strays.restore_key(view, key)
   blank.finish(view)
   if view.has_groups then return groups.touch(view, key) end
-  if view.kind == "map" then return rows.visit(view, key, "commit") end
+  if view.kind == "map" then return rows.visit(view, key, NEXT_COMMIT) end
   -- The last part of an index's key is the key of its row.
-  if view:accounts_for(key) then return rows.visit(view, tuple.last(key), "commit") end
+  if view:accounts_for(key) then return rows.visit(view, tuple.last(key), NEXT_COMMIT) end
   if visit_outcome.handle_removal(view) == "replace" then view.out:set(key, nil) end
 end
 
@@ -25,15 +28,16 @@ end
 ---@param id string
 function strays.remove_deleted_row(view, id)
   if view.from:read(id) then return end
-  -- The first call acts only on a real deletion after an edit. The visit covers all other cases.
+  -- After an edit, a visit may keep the results, so a deletion is first applied as a change.
   rows.apply_missed_deletion(view, id)
-  rows.visit(view, id, "pass")
+  rows.visit(view, id, THIS_PASS)
 end
 
 --- For a pass. Removes a key of the view if it is a stray.
 ---@param view sediment.view
 ---@param key string
 function strays.remove(view, key)
+  -- In a view that is and was a map, each key is that of a row. Other kinds leave other keys.
   local last_kind = view.last_build and view.last_build.kind or view.kind
   local has_only_row_keys = view.kind == "map" and last_kind == "map"
   if has_only_row_keys then return strays.remove_deleted_row(view, key) end

@@ -112,6 +112,7 @@ local function warn_of_empty_view(view)
   local hint = lacks_format and "; the script has no format" or ""
   warn_once(view, "no row gave a result, so the view is empty" .. hint)
   local has_only_failures = counts.idle == 0 and counts.failed >= math.max(counts.rows, 1)
+  -- The command takes its exit status from this.
   if has_only_failures then run.counts.failed_view = view.name end
 end
 

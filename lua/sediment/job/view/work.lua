@@ -94,8 +94,9 @@ local function end_run_with_failure(job)
   errors.fail("script", "%s", job.failure)
 end
 
--- An edit counts as failed only here, because a visit may have failed on a row whose correction was
--- still unread. The first commit completes the lists of failures, and the second saves the verdict.
+-- The job reports a failed edit only here, because a visit may have failed on a row whose
+-- correction was still unread. The first commit completes the lists of failures, and the second
+-- saves the verdict.
 local function conclude(job)
   local run = job.run
   schedule.commit(run)
