@@ -23,7 +23,7 @@ local function check_retention(options, name, topic)
   -- If someone has set a retention under a running job, the job retries until that is undone.
   local has_run_before = options.counts ~= nil -- Each run passes its counts on to the next.
   local is_transient = code == "policy" and has_run_before
-  if is_transient then must(transient.fail(assert(message), code)) end
+  if is_transient then must(transient.fail(assert(message), "policy")) end
   must(nil, message, code)
 end
 
