@@ -252,6 +252,17 @@ describe("table:ready", function()
     assert.same({ true, 3 }, { is_ready "second", (store:kv("second"):count()) })
   end)
 
+  it("waits for the view of a job that has not taken a step yet", function()
+    assert(store:kv "first"):close()
+    local first = assert(store:job(fixture.script({ first = map(same) }, 1)))
+    local second = assert(store:job(fixture.script({ second = map(same, "first") }, 1, "h")))
+    assert(second:wait())
+    assert.is_false(is_ready "second")
+    assert(first:wait() and first:close())
+    assert(second:wait() and second:close())
+    assert.same({ true, 3 }, { is_ready "second", (store:kv("second"):count()) })
+  end)
+
   describe("with a mirror from a cluster", function()
     local views = { copy = map(same), of_copy = map(same, "copy"), other = map(same, "plans") }
 
