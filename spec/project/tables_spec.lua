@@ -11,7 +11,8 @@ describe("the table layer", function()
 
   local function lines_with(patterns)
     local found, count = {}, 0
-    local files = assert(io.popen("cd " .. scripts.quote(SOURCES) .. " && find table* -type f"))
+    local command = "cd " .. scripts.quote(SOURCES) .. " && find table* -name '*.lua'"
+    local files = assert(io.popen(command))
     for file in files:lines() do
       count = count + 1
       for line in io.lines(SOURCES .. file) do
