@@ -39,6 +39,9 @@ if _VERSION == "Lua 5.1" then -- LuaJIT usually ignores __pairs.
   end
 end
 
+raw_access.NAMES = {}
+for name in pairs(WRAPPERS) do table.insert(raw_access.NAMES, name) end
+
 --- Wraps each of those functions when the script reads its global. The program or the script may
 --- replace one at any time, as lua-compat53 does.
 ---@param env table the script's globals, which forward to the program's

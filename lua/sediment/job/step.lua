@@ -97,7 +97,7 @@ local function handle(run, span)
   local at, failure =
     run.call(buffer, first, last, run.script.handler, run.on_record, run.state, topic, p)
   run.calling = nil
-  if failure then schedule.check_call(run) end
+  if failure then schedule.check_files(run) end
   local is_transient = failure and run.script:is_transient(failure, run.record_began)
   local output_failure = run.host.output_failure()
   if output_failure then errors.fail("io", output_failure) end
@@ -120,7 +120,7 @@ local function must_pause(run) return run.host.should_stop() or run.now() >= run
 local function close_windows(run)
   if not run.windows then return true end
   while run.windows.is_due and run.output:close_window() do
-    schedule.check_call(run)
+    if run.host.check_record then run.host.check_record() end
     note_change(run)
     if run.output:must_commit() then commit(run) end
     if must_pause(run) then return false end

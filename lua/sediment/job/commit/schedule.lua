@@ -8,10 +8,10 @@ local must = errors.must
 
 local schedule = {}
 
---- Lets the host check the script's files. Call it after each call of one of its functions.
+--- Lets the host check the script's files. Call it after a hook or a failed record.
 ---@param run sediment.job.run
-function schedule.check_call(run)
-  if run.host.check_call then run.host.check_call() end
+function schedule.check_files(run)
+  if run.host.check_files then run.host.check_files() end
 end
 
 --- Calls a function of the script. What a failed hook has left half done must not be committed.
@@ -22,8 +22,9 @@ end
 function schedule.call_hook(run, name, argument, consequence)
   if not run.script[name] then return end
   run.batch:renew()
+  schedule.check_files(run) -- The hook may close a file, with the evidence of a failed write.
   local failure, is_lasting = run.script:try(run.script[name], run.state, argument)
-  schedule.check_call(run)
+  schedule.check_files(run)
   if not failure then return end
   -- It has succeeded before, so it may lack the disk or the descriptors that the last run lacked.
   if is_lasting and name == "init" and run.recovers_at and not run.is_cluster then

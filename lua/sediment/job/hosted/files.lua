@@ -13,6 +13,7 @@ local io_type, default_output = io.type, io.output
 local EARLIER_WRITE = file_failure.of_write "an earlier write has failed"
 local OWN_OUTPUT_DROPPED = "a write to a file that the script opened has failed, and the job " ..
   'commits its record; check each write, after file:setvbuf "no"'
+local CLOSED_WITHOUT_SPACE = file_failure.of_close "its disk was full"
 local NO_RETRY = '; the job would retry if the script opened its files in the mode "a"'
 local TRACKED_MAX = 16 -- Each tracked file is checked after each call of the script.
 
@@ -27,6 +28,8 @@ local TRACKED_MAX = 16 -- Each tracked file is checked after each call of the sc
 ---@field tracked table<file*, "empty"|"filled"> their buffers, after the last call of the script
 ---@field has_lost_output table<file*, true> since the last flush
 ---@field has_dropped_own_output? boolean a call of the script has, since the last flush
+---@field is_waiting table<file*, true> those whose buffers wait for disk space
+---@field may_be_compiled? boolean by LuaJIT, whose code does not see that a write has failed
 ---@field has_opened? boolean a file, since the last call of `on_batch` began
 ---@field truncates? boolean it has opened an output that a new run might empty
 
@@ -47,7 +50,7 @@ local function weak_set() return setmetatable({}, { __mode = "k" }) end
 local function opened_by(path)
   by_script[path] = by_script[path] or {
     is_writable = weak_set(), paths = weak_set(), tracked = weak_set(), callers = weak_set(),
-    has_lost_output = weak_set(), watched = {}, failures = 0,
+    has_lost_output = weak_set(), is_waiting = {}, watched = {}, failures = 0,
   }
   return by_script[path]
 end
@@ -154,7 +157,8 @@ end
 
 -- A failed write drops the file's buffer. If that held only the output of the failed call, the
 -- script may have handled the failure. It cannot restore the output of earlier calls, though. Nor
--- can it handle the failure of a line buffer, for which glibc reports success.
+-- can it handle a failure that it does not see: that of a line buffer, for which glibc reports
+-- success, or any in compiled code.
 local function check_file(opened, file)
   local has_failed, buffer_mode, is_filled = core.take_stream_error(file)
   local was_empty = opened.tracked[file] == "empty"
@@ -162,7 +166,7 @@ local function check_file(opened, file)
   if not has_failed then return end
   if opened.watched[file] then return note_failure(opened, EARLIER_WRITE) end
   if not opened.is_writable[file] or buffer_mode == "no" then return end
-  if was_empty and buffer_mode == "full" then
+  if was_empty and buffer_mode == "full" and not opened.may_be_compiled then
     opened.has_dropped_own_output = true
     return
   end
@@ -170,11 +174,28 @@ local function check_file(opened, file)
   note_failure(opened, EARLIER_WRITE)
 end
 
---- Call it after each call of one of the script's functions.
-function Files:check_call()
+--- Call it after each record that has succeeded. A filled buffer needs no check until the next
+--- flush, unless the script may miss a failure and then close the file.
+function Files:check_record()
   local opened = self.opened
-  for file in pairs(opened.tracked) do
-    if io_type(file) == "file" then check_file(opened, file) else opened.tracked[file] = nil end
+  for file, state in pairs(opened.tracked) do
+    local needs_check = state == "empty" or opened.may_be_compiled
+    if needs_check and io_type(file) == "file" then check_file(opened, file) end
+  end
+end
+
+--- Call it around any other call of one of the script's functions, and after a failed record.
+function Files:check_all()
+  local opened = self.opened
+  for file, is_writable in pairs(opened.is_writable) do
+    if is_writable and io_type(file) == "file" then check_file(opened, file) end
+  end
+  -- A tick may have closed a file whose buffer had no space, which drops that buffer.
+  for file in pairs(opened.is_waiting) do
+    if io_type(file) ~= "file" then
+      opened.is_waiting[file] = nil
+      note_failure(opened, CLOSED_WITHOUT_SPACE)
+    end
   end
 end
 
@@ -185,7 +206,7 @@ local function flush_file(opened, file)
   local _, reason = file:flush()
   if core.take_stream_error(file) then note_failure(opened, file_failure.of_write(reason)) end
   opened.tracked[file] = opened.tracked[file] and "empty"
-  opened.has_lost_output[file] = nil
+  opened.has_lost_output[file], opened.is_waiting[file] = nil, nil
 end
 
 local function flush_all(opened)
@@ -202,13 +223,15 @@ function Files:has_failed() return self.opened.failures > self.known_failures en
 --- that buffer, and only a new run could write it again. Such a run waits for space too.
 ---@return string?
 function Files:find_full_disk()
-  local opened = self.opened
+  local opened, failure = self.opened, nil
   for file, path in pairs(opened.paths) do
     local is_output = io_type(file) == "file" and opened.is_writable[file]
     local more_bytes = opened.has_lost_output[file] and 1 or 0
     local reason = is_output and core.check_stream_space(file, path, more_bytes)
-    if reason then return file_failure.of_write(reason) end
+    if is_output then opened.is_waiting[file] = reason and true or nil end
+    if reason then failure = file_failure.of_write(reason) end
   end
+  return failure
 end
 
 --- Once a flush has failed, it fails until `forget_failures`. A failure is transient, unless a new
@@ -218,7 +241,8 @@ end
 function Files:flush(notify)
   local opened = self.opened
   flush_all(opened)
-  if opened.has_dropped_own_output and notify and not self.has_warned then
+  local commits_all_the_same = opened.has_dropped_own_output and not self:has_failed()
+  if commits_all_the_same and notify and not self.has_warned then
     self.has_warned = true
     notify(OWN_OUTPUT_DROPPED, "warning")
   end

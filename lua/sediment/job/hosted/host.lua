@@ -40,7 +40,8 @@ local function watch_files(host, files)
   function host.flush_output() return files:flush(host.notify) end
   function host.find_full_disk() return files:find_full_disk() end
   if files.may_be_used then
-    function host.check_call() files:check_call() end
+    function host.check_record() files:check_record() end
+    function host.check_files() files:check_all() end
   end
   function host.has_lost_output() return files:has_failed() end
   function host.begin_call() files:begin_call() end

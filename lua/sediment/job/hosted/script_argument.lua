@@ -24,6 +24,14 @@ local Compiled = { __name = "sediment.job_script" }
 
 function Compiled:__tostring() return ("sediment.job_script (%s)"):format(self.path) end
 
+-- Code that LuaJIT has compiled does not see a failed flush, and bypasses close_watch.lua. A script
+-- with `on_commit` usually flushes only there, so it stays compiled, and files.lua is stricter.
+local function needs_interpreter(file)
+  if not file:mentions "io" then return false end
+  if file:mentions "on_batch" then return true end
+  return file:mentions "flush" and not file:mentions "on_commit"
+end
+
 ---@return sediment.job_script?, string?, string?
 local function compile(path)
   local file, message, code = ScriptFile.compile(path)
@@ -33,10 +41,7 @@ local function compile(path)
   if type(program_io) == "table" then
     file:set_library("io", Files.new(path):library(program_io))
   end
-  -- Code that LuaJIT has compiled repeats a failed flush, which then succeeds without the data.
-  -- Only in `on_batch` does the job itself treat that as a failure.
-  local may_flush = file:mentions "io" and file:mentions "flush"
-  if may_flush and not file:mentions "on_batch" then file:disable_compiler() end
+  if needs_interpreter(file) then file:disable_compiler() end
   return (setmetatable({ path = path, file = file }, Compiled))
 end
 
@@ -66,6 +71,7 @@ local function take_compiled(compiled, read_configs)
   if not given then return nil, why, "script" end
   local script = take_table(given, file.chunk, read_configs, file.version)
   script.files, files.may_be_used = files, file:mentions "io"
+  files.opened.may_be_compiled = file:may_be_compiled()
   function script.reload()
     local fresh, problem = file:evaluate()
     if not fresh then return nil, problem end
