@@ -26,6 +26,7 @@ local TRACKED_MAX = 16 -- Each tracked file is checked after each call of the sc
 ---@field failures integer
 ---@field last_failure? string
 ---@field tracked table<file*, "empty"|"filled"> their buffers, after the last call of the script
+---@field is_all_filled? boolean so the next record needs no check
 ---@field has_lost_output table<file*, true> since the last flush
 ---@field has_dropped_own_output? boolean a call of the script has, since the last flush
 ---@field is_waiting table<file*, true> those whose buffers wait for disk space
@@ -69,12 +70,17 @@ local function watch(opened, file)
   end)
 end
 
+local function set_tracked(opened, file, state)
+  opened.tracked[file] = state
+  if state == "empty" then opened.is_all_filled = false end
+end
+
 local function track(opened, file)
   local count = 0
   for other in pairs(opened.tracked) do
     if io_type(other) == "file" then count = count + 1 else opened.tracked[other] = nil end
   end
-  if count < TRACKED_MAX then opened.tracked[file] = "empty" end
+  if count < TRACKED_MAX then set_tracked(opened, file, "empty") end
 end
 
 -- Passes the results of opening a file through.
@@ -162,7 +168,7 @@ end
 local function check_file(opened, file)
   local has_failed, buffer_mode, is_filled = core.take_stream_error(file)
   local was_empty = opened.tracked[file] == "empty"
-  if opened.tracked[file] then opened.tracked[file] = is_filled and "filled" or "empty" end
+  if opened.tracked[file] then set_tracked(opened, file, is_filled and "filled" or "empty") end
   if not has_failed then return end
   if opened.watched[file] then return note_failure(opened, EARLIER_WRITE) end
   if not opened.is_writable[file] or buffer_mode == "no" then return end
@@ -178,9 +184,21 @@ end
 --- flush, unless the script may miss a failure and then close the file.
 function Files:check_record()
   local opened = self.opened
+  opened.is_all_filled = not opened.may_be_compiled
   for file, state in pairs(opened.tracked) do
     local needs_check = state == "empty" or opened.may_be_compiled
     if needs_check and io_type(file) == "file" then check_file(opened, file) end
+  end
+end
+
+--- Wraps on_record, so that `check_record` follows each call that needs it.
+---@param on_record function
+---@return function
+function Files:watch_records(on_record)
+  local opened = self.opened
+  return function(record, state)
+    on_record(record, state)
+    if not opened.is_all_filled then self:check_record() end
   end
 end
 
@@ -205,7 +223,7 @@ local function flush_file(opened, file)
   if not opened.is_writable[file] then return end
   local _, reason = file:flush()
   if core.take_stream_error(file) then note_failure(opened, file_failure.of_write(reason)) end
-  opened.tracked[file] = opened.tracked[file] and "empty"
+  if opened.tracked[file] then set_tracked(opened, file, "empty") end
   opened.has_lost_output[file], opened.is_waiting[file] = nil, nil
 end
 
