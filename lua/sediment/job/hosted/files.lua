@@ -1,15 +1,15 @@
 -- The files that the script file of store:job has opened. The job flushes them before each commit,
 -- and checks them after each call of `on_batch`.
 --
--- The script has an `io` of its own, which notes them, so the program's `io` and files are
--- untouched. They are listed by the script's path, because it may keep one in a global, and so use
--- a file that sediment.job_script or another of its jobs has opened.
+-- The script's own `io` (script_io.lua) adds them. They are listed by the script's path, because it
+-- may keep one in a global, and so use a file that sediment.job_script or another of its jobs has
+-- opened.
 local close_watch = require "sediment.job.hosted.close_watch"
 local core = require "sediment.core"
 local file_failure = require "sediment.base.file_failure"
 local transient = require "sediment.base.transient"
 
-local io_type, default_output = io.type, io.output
+local io_type = io.type
 local EARLIER_WRITE = file_failure.of_write "an earlier write has failed"
 local OWN_OUTPUT_DROPPED = "a write to a file that the script opened has failed, and the job " ..
   'commits its record; check each write, after file:setvbuf "no"'
@@ -83,18 +83,6 @@ local function track(opened, file)
   if count < TRACKED_MAX then set_tracked(opened, file, "empty") end
 end
 
--- Passes the results of opening a file through.
-local function note_file(opened, path, mode, file, ...)
-  if io_type(file) == "file" then
-    opened.paths[file] = path
-    opened.is_writable[file] = type(mode) == "string" and mode:find "[wa+]" ~= nil
-    if opened.is_writable[file] then track(opened, file) end
-    opened.has_opened = true
-    if next(opened.callers) then watch(opened, file) end
-  end
-  return file, ...
-end
-
 ---@param path string the script's, without links
 ---@return sediment.job.files
 function Files.new(path)
@@ -102,64 +90,29 @@ function Files.new(path)
   return setmetatable({ opened = opened, known_failures = opened.failures }, Files)
 end
 
--- By name: given a function of the program's `io`, each returns the script's.
-local WRAPPERS = {}
-
-function WRAPPERS.open(opened, open)
-  return function(...)
-    local path, mode = ...
-    if type(mode) == "string" and mode:find "^w" then opened.truncates = true end
-    return note_file(opened, path, mode, open(...))
-  end
+--- Notes a file that the script has opened, and passes the results of opening it through.
+---@param path? string nil for a pipe
+---@param mode any
+---@param file any
+---@return any ...
+function Files:add(path, mode, file, ...)
+  if io_type(file) ~= "file" then return file, ... end
+  local opened = self.opened
+  opened.paths[file] = path
+  opened.is_writable[file] = type(mode) == "string" and mode:find "[wa+]" ~= nil
+  opened.has_opened = true
+  if opened.is_writable[file] then track(opened, file) end
+  if next(opened.callers) then watch(opened, file) end
+  return file, ...
 end
 
-function WRAPPERS.popen(opened, popen)
-  return function(...)
-    local mode = select(2, ...)
-    if mode == "w" then opened.truncates = true end -- The command may be `gzip > FILE`.
-    return note_file(opened, nil, mode, popen(...))
-  end
-end
+--- Notes that the script opens an output which a new run might empty.
+function Files:note_truncation() self.opened.truncates = true end
 
-function WRAPPERS.output(opened, output)
-  return function(...)
-    if type((...)) ~= "string" then return output(...) end
-    opened.truncates = true
-    return note_file(opened, (...), "w", output(...))
-  end
-end
-
-function WRAPPERS.close(opened, close)
-  return function(...)
-    local file = select("#", ...) == 0 and default_output() or ...
-    if opened.watched[file] then return file:close() end
-    return close(...)
-  end
-end
-
---- Returns the script's `io`, which forwards to the program's. Its metatable has `__pairs`.
----@param original table
----@return table
-function Files:library(original)
-  local wrapped, wrappers, originals = {}, {}, weak_set()
-  local function index(_, name)
-    local value = original[name]
-    if not (WRAPPERS[name] and value) then return value end
-    if wrapped[name] ~= value then
-      wrapped[name], wrappers[name] = value, WRAPPERS[name](self.opened, value)
-      originals[wrappers[name]] = value
-    end
-    return wrappers[name]
-  end
-  -- A script that restores a function must not leave its wrapper in the program's `io`.
-  local function assign(_, name, value) original[name] = originals[value] or value end
-  local function next_field(library, previous)
-    local name = next(original, previous)
-    if name ~= nil then return name, library[name] end
-  end
-  local function all_fields(library) return next_field, library, nil end
-  return setmetatable({}, { __index = index, __newindex = assign, __pairs = all_fields })
-end
+--- Whether the closing of this file is being watched, during a call of `on_batch`.
+---@param file any
+---@return boolean
+function Files:is_watched(file) return self.opened.watched[file] == true end
 
 -- A failed write drops the file's buffer. If that held only the output of the failed call, the
 -- script may have handled the failure. It cannot restore the output of earlier calls, though. Nor

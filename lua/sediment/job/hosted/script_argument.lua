@@ -8,6 +8,7 @@ local cluster_configs = require "sediment.topic.cluster_configs"
 local core = require "sediment.core"
 local declared = require "sediment.job.declared"
 local job_script = require "sediment.job.script"
+local script_io = require "sediment.job.hosted.script_io"
 local usage = require "sediment.base.usage"
 
 local script_argument = {}
@@ -39,7 +40,7 @@ local function compile(path)
   path = core.real_path(path) or path
   local program_io = rawget(_G, "io")
   if type(program_io) == "table" then
-    file:set_library("io", Files.new(path):library(program_io))
+    file:set_library("io", script_io.new(program_io, Files.new(path)))
   end
   if needs_interpreter(file) then file:disable_compiler() end
   return (setmetatable({ path = path, file = file }, Compiled))

@@ -1,0 +1,67 @@
+-- The `io` of a script file of store:job. It reports the files that the script opens to files.lua,
+-- so the program's own `io` and files stay untouched.
+local script_io = {}
+
+local default_output = io.output
+
+-- By name: given a function of the program's `io`, each returns the script's.
+local WRAPPERS = {}
+
+function WRAPPERS.open(files, open)
+  return function(...)
+    local path, mode = ...
+    if type(mode) == "string" and mode:find "^w" then files:note_truncation() end
+    return files:add(path, mode, open(...))
+  end
+end
+
+function WRAPPERS.popen(files, popen)
+  return function(...)
+    local mode = select(2, ...)
+    if mode == "w" then files:note_truncation() end -- The command may be `gzip > FILE`.
+    return files:add(nil, mode, popen(...))
+  end
+end
+
+function WRAPPERS.output(files, output)
+  return function(...)
+    if type((...)) ~= "string" then return output(...) end
+    files:note_truncation()
+    return files:add((...), "w", output(...))
+  end
+end
+
+function WRAPPERS.close(files, close)
+  return function(...)
+    local file = select("#", ...) == 0 and default_output() or ...
+    if files:is_watched(file) then return file:close() end
+    return close(...)
+  end
+end
+
+--- Returns the script's `io`, which forwards to the program's. Its metatable has `__pairs`.
+---@param original table
+---@param files sediment.job.files
+---@return table
+function script_io.new(original, files)
+  local wrapped, wrappers, originals = {}, {}, setmetatable({}, { __mode = "k" })
+  local function index(_, name)
+    local value = original[name]
+    if not (WRAPPERS[name] and value) then return value end
+    if wrapped[name] ~= value then
+      wrapped[name], wrappers[name] = value, WRAPPERS[name](files, value)
+      originals[wrappers[name]] = value
+    end
+    return wrappers[name]
+  end
+  -- A script that restores a function must not leave its wrapper in the program's `io`.
+  local function assign(_, name, value) original[name] = originals[value] or value end
+  local function next_field(library, previous)
+    local name = next(original, previous)
+    if name ~= nil then return name, library[name] end
+  end
+  local function all_fields(library) return next_field, library, nil end
+  return setmetatable({}, { __index = index, __newindex = assign, __pairs = all_fields })
+end
+
+return script_io
