@@ -15,6 +15,7 @@ local summary = require "sediment.job.view.summary"
 local text = require "sediment.command.terminal.text"
 local tuple = require "sediment.format.tuple"
 local unicode = require "sediment.base.unicode"
+local versions = require "sediment.job.view.versions"
 
 local must, MEMO, EXAMPLES, JSON = errors.must, declaration.MEMO, 3, { format = "json" }
 local STALE = "the views differ from their unchanged script; run it, or else with --from earliest"
@@ -103,8 +104,8 @@ end
 
 -- The group whose job has last built a view.
 local function builder_of(self, name)
-  local version = stored(self.tables, name .. MEMO):get(memo.VERSION)
-  return version and version:match "^%S+ %S+ (.*)"
+  local version = versions.read(stored(self.tables, name .. MEMO))
+  return version and version.group
 end
 
 -- A job's record also names the views that have since been deleted, or moved to another job.
