@@ -30,6 +30,7 @@ $(KAFKA_TEST_SRC:spec/c/%.c=$(O)/spec/%): $(O)/spec/%: $(B)/spec/obj/%.o $(B)/sp
 	$(LINK) $(TEST_WRAP) -o $@ $(filter %.o,$^) $(KAFKA_LIBS) -lpthread -ldl
 
 $(O)/spec/kafka_pipeline_thread_test: TEST_WRAP := -Wl,--wrap=rd_kafka_metadata -Wl,--wrap=rd_kafka_poll -Wl,--wrap=rd_kafka_flush
+$(O)/spec/kafka_member_start_test: TEST_WRAP := -Wl,--wrap=rd_kafka_DescribeConsumerGroups
 $(O)/spec/kafka_reclaimer_thread_test: TEST_WRAP := -Wl,--wrap=rd_kafka_message_destroy
 
 $(O)/spec/first_use_test $(O)/spec/power_loss_test $(O)/spec/backup_test $(O)/spec/snapshot_test: $(B)/spec/sim/disk.o $(B)/spec/sim/disk_crash.o

@@ -145,11 +145,20 @@ int sdk_member_new(sdk_client *c, const char *group, const char *const *topics, 
   return rc;
 }
 
+static bool has_consumer_protocol(rd_kafka_t *rk) {
+  char protocol[16] = "";
+  size_t size = sizeof protocol;
+  rd_kafka_conf_get(rd_kafka_conf(rk), "group.protocol", protocol, &size);
+  return strcmp(protocol, "consumer") == 0;
+}
+
 /* With group.protocol=consumer, an empty assignment causes no callback. Only the group's state
 ** tells it from one that another member has yet to release. */
 static void check_if_spare(sdk_member *m) {
   bool is_due = !m->joined && !m->description && sdm_monotonic_ms() >= m->describe_at_ms;
-  if (is_due && is_cooperative(m->rk)) sdk_describe_group(m->client, m->group, &m->description);
+  if (is_due && is_cooperative(m->rk) && has_consumer_protocol(m->rk)) {
+    sdk_describe_group(m->client, m->group, &m->description);
+  }
   int rc = m->description ? sdk_request_poll(m->description, 0) : 0;
   if (!m->description || (rc == 0 && !m->joined)) return;
   char *id = rd_kafka_memberid(m->rk);

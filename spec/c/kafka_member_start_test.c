@@ -6,7 +6,7 @@
 #include "test.h"
 
 enum { PLAIN, PAUSED, SOUGHT, AT_END, PARTITIONS };
-enum { RECORDS = 6, COMMIT = 2, SEEK = 4, FAILURES = 6 };
+enum { RECORDS = 6, COMMIT = 2, SEEK = 4, FAILURES = 6, SYNC_DELAY_MS = 200 };
 
 typedef struct scene {
   mock mock;
@@ -14,6 +14,19 @@ typedef struct scene {
   sdk_member *member;
   int64_t next[PARTITIONS], until_ms;
 } scene;
+
+static int descriptions;
+
+/* The mock lacks this request, and librdkafka before 2.10 would then use freed memory. */
+void __wrap_rd_kafka_DescribeConsumerGroups(rd_kafka_t *rk, const char **groups, size_t count,
+                                            const rd_kafka_AdminOptions_t *options,
+                                            rd_kafka_queue_t *queue);
+void __wrap_rd_kafka_DescribeConsumerGroups(rd_kafka_t *rk, const char **groups, size_t count,
+                                            const rd_kafka_AdminOptions_t *options,
+                                            rd_kafka_queue_t *queue) {
+  (void)rk, (void)groups, (void)count, (void)options, (void)queue;
+  descriptions++;
+}
 
 static bool has_time(const scene *s) { return CHECK(sdm_monotonic_ms() < s->until_ms); }
 
@@ -51,6 +64,9 @@ static void join(scene *s, const sdk_setting *settings) {
         i % 2 ? RD_KAFKA_RESP_ERR_NOT_COORDINATOR : RD_KAFKA_RESP_ERR_COORDINATOR_NOT_AVAILABLE;
     rd_kafka_mock_broker_push_request_error_rtts(s->mock.cluster, 1, MOCK_COMMITTED, 1, err, 0);
   }
+  /* The delay has the member polled while it waits for its assignment. */
+  rd_kafka_mock_broker_push_request_error_rtts(s->mock.cluster, 1, MOCK_SYNC_GROUP, 1,
+                                               RD_KAFKA_RESP_ERR_NO_ERROR, SYNC_DELAY_MS);
   s->client = mock_client(&s->mock, settings, MOCK_TIMEOUT_MS);
   CHECK_INT(sdk_member_new(s->client, "g", topics, 1, "earliest", false, &s->member), 0);
   while (!sdk_member_holds(s->member, PARTITIONS - 1, &last) && has_time(s)) poll_once(s);
@@ -88,6 +104,7 @@ TEST(an_eager_member_recovers_with_its_pauses_and_seeks) {
 
 TEST(a_cooperative_member_recovers_with_its_pauses_and_seeks) {
   check_recovery("partition.assignment.strategy", "cooperative-sticky");
+  CHECK_INT(descriptions, 0);
 }
 
 /* The protocol is generally available from librdkafka 2.12. */

@@ -19,6 +19,7 @@
 
 /* Requests of Kafka's protocol, by their number. */
 enum { MOCK_PRODUCE = 0, MOCK_FETCH = 1, MOCK_LIST_OFFSETS = 2, MOCK_COMMIT = 8, MOCK_COMMITTED = 9, MOCK_INIT_PRODUCER = 22 };
+enum { MOCK_SYNC_GROUP = 14 };
 
 /* Of a client that is to succeed; of one whose appends end by their time, though not before a busy machine has done the first; longer than any wait of a test. */
 enum { MOCK_TIMEOUT_MS = 30000, MOCK_SHORT_MS = 1800, MOCK_LONG_MS = 60000 };
