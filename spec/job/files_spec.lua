@@ -177,6 +177,34 @@ describe("a script file of store:job", function()
     assert.equal(999, committed())
   end)
 
+  -- Neither the script's words nor its hooks may decide whether it sees a failure.
+  for title, script in pairs {
+    ["and has on_commit"] = { flush = "out:flush()", fields = "on_commit = function() end," },
+    ["by a computed name"] = { flush = "out['flu' .. 'sh'](out)", fields = "" },
+  } do
+    it("repeats no record if it handles a failed flush, " .. title, function()
+      for n = 4, 1000 do assert(input:append(nil, tostring(n))) end
+      fill_disk()
+      local export = [[on_record = function(r)
+        out:write(r.value:sub(3))
+        if not %s then OUT = OUT + 1 end
+      end]]
+      local fields = script.fields .. export:format(script.flush)
+      assert(fixture.drain(write("OUT = OUT or 0 local out = io.open(PATH, 'w')", fields)))
+      assert.same({ 1000, 901 }, { committed(), rawget(_G, "OUT") })
+    end)
+  end
+
+  it("sees a failed flush of a file that an earlier job has opened", function()
+    for n = 4, 1000 do assert(input:append(nil, tostring(n))) end
+    fill_disk()
+    local export = "on_record = function(r) OUT:write(r.value:sub(4)) assert(OUT:flush()) end"
+    local path = write("OUT = OUT or io.open(PATH, 'a')", export)
+    assert(sediment.job_script(path))
+    fixture.fails("script", "No space", path)
+    assert.equal(999, committed())
+  end)
+
   it("has a job with tables wait if only its on_commit writes", function()
     fill_disk()
     local fields = [[tables = { n = {} }, on_record = function() OUT = OUT + 1 end,

@@ -30,7 +30,8 @@ local TRACKED_MAX = 16 -- Each tracked file is checked after each call of the sc
 ---@field has_lost_output table<file*, true> since the last flush
 ---@field has_dropped_own_output? boolean a call of the script has, since the last flush
 ---@field is_waiting table<file*, true> those whose buffers wait for disk space
----@field may_be_compiled? boolean by LuaJIT, whose code does not see that a write has failed
+---@field chunks table<function, true> the script, each time that it was loaded
+---@field is_interpreted? boolean LuaJIT must not compile those
 ---@field has_opened? boolean a file, since the last call of `on_batch` began
 ---@field truncates? boolean it has opened an output that a new run might empty
 
@@ -38,7 +39,6 @@ local TRACKED_MAX = 16 -- Each tracked file is checked after each call of the sc
 ---@class sediment.job.files
 ---@field opened sediment.job.opened_files
 ---@field known_failures integer those that no longer concern the job
----@field may_be_used? boolean the script mentions `io`; otherwise its calls need no check
 ---@field has_warned? boolean
 local Files = {}
 Files.__index = Files
@@ -51,7 +51,7 @@ local function weak_set() return setmetatable({}, { __mode = "k" }) end
 local function opened_by(path)
   by_script[path] = by_script[path] or {
     is_writable = weak_set(), paths = weak_set(), tracked = weak_set(), callers = weak_set(),
-    has_lost_output = weak_set(), is_waiting = {}, watched = {}, failures = 0,
+    has_lost_output = weak_set(), chunks = weak_set(), is_waiting = {}, watched = {}, failures = 0,
   }
   return by_script[path]
 end
@@ -83,11 +83,27 @@ local function track(opened, file)
   if count < TRACKED_MAX then set_tracked(opened, file, "empty") end
 end
 
+-- Code that LuaJIT has compiled repeats a write or a flush that has failed, and sees only the
+-- second result, which is success. It also bypasses close_watch.lua.
+local function disable_compiler(opened)
+  local jit = package.loaded.jit
+  opened.is_interpreted = true
+  if not jit then return end
+  for chunk in pairs(opened.chunks) do jit.off(chunk, true) end
+end
+
 ---@param path string the script's, without links
 ---@return sediment.job.files
 function Files.new(path)
   local opened = opened_by(path)
   return setmetatable({ opened = opened, known_failures = opened.failures }, Files)
+end
+
+--- Notes that the script has been loaded. Once it has an output or a pipe, it is interpreted.
+---@param chunk function
+function Files:add_chunk(chunk)
+  self.opened.chunks[chunk] = true
+  if self.opened.is_interpreted then disable_compiler(self.opened) end
 end
 
 --- Notes a file that the script has opened, and passes the results of opening it through.
@@ -98,10 +114,11 @@ end
 function Files:add(path, mode, file, ...)
   if io_type(file) ~= "file" then return file, ... end
   local opened = self.opened
-  opened.paths[file] = path
-  opened.is_writable[file] = type(mode) == "string" and mode:find "[wa+]" ~= nil
+  local is_writable, is_pipe = type(mode) == "string" and mode:find "[wa+]" ~= nil, path == nil
+  opened.paths[file], opened.is_writable[file] = path, is_writable
   opened.has_opened = true
-  if opened.is_writable[file] then track(opened, file) end
+  if (is_writable or is_pipe) and not opened.is_interpreted then disable_compiler(opened) end
+  if is_writable then track(opened, file) end
   if next(opened.callers) then watch(opened, file) end
   return file, ...
 end
@@ -116,8 +133,7 @@ function Files:is_watched(file) return self.opened.watched[file] == true end
 
 -- A failed write drops the file's buffer. If that held only the output of the failed call, the
 -- script may have handled the failure. It cannot restore the output of earlier calls, though. Nor
--- can it handle a failure that it does not see: that of a line buffer, for which glibc reports
--- success, or any in compiled code.
+-- can it handle the failure of a line buffer, for which glibc reports success.
 local function check_file(opened, file)
   local has_failed, buffer_mode, is_filled = core.take_stream_error(file)
   local was_empty = opened.tracked[file] == "empty"
@@ -125,7 +141,7 @@ local function check_file(opened, file)
   if not has_failed then return end
   if opened.watched[file] then return note_failure(opened, EARLIER_WRITE) end
   if not opened.is_writable[file] or buffer_mode == "no" then return end
-  if was_empty and buffer_mode == "full" and not opened.may_be_compiled then
+  if was_empty and buffer_mode == "full" then
     opened.has_dropped_own_output = true
     return
   end
@@ -134,13 +150,12 @@ local function check_file(opened, file)
 end
 
 --- Call it after each record that has succeeded. A filled buffer needs no check until the next
---- flush, unless the script may miss a failure and then close the file.
+--- flush.
 function Files:check_record()
   local opened = self.opened
-  opened.is_all_filled = not opened.may_be_compiled
+  opened.is_all_filled = true
   for file, state in pairs(opened.tracked) do
-    local needs_check = state == "empty" or opened.may_be_compiled
-    if needs_check and io_type(file) == "file" then check_file(opened, file) end
+    if state == "empty" and io_type(file) == "file" then check_file(opened, file) end
   end
 end
 

@@ -25,24 +25,14 @@ local Compiled = { __name = "sediment.job_script" }
 
 function Compiled:__tostring() return ("sediment.job_script (%s)"):format(self.path) end
 
--- Code that LuaJIT has compiled does not see a failed flush, and bypasses close_watch.lua. A script
--- with `on_commit` usually flushes only there, so it stays compiled, and files.lua is stricter.
-local function needs_interpreter(file)
-  if not file:mentions "io" then return false end
-  if file:mentions "on_batch" then return true end
-  return file:mentions "flush" and not file:mentions "on_commit"
-end
-
 ---@return sediment.job_script?, string?, string?
 local function compile(path)
   local file, message, code = ScriptFile.compile(path)
   if not file then return nil, message, code end
   path = core.real_path(path) or path
-  local program_io = rawget(_G, "io")
-  if type(program_io) == "table" then
-    file:set_library("io", script_io.new(program_io, Files.new(path)))
-  end
-  if needs_interpreter(file) then file:disable_compiler() end
+  local program_io, files = rawget(_G, "io"), Files.new(path)
+  if type(program_io) == "table" then file:set_library("io", script_io.new(program_io, files)) end
+  files:add_chunk(file.main)
   return (setmetatable({ path = path, file = file }, Compiled))
 end
 
@@ -71,8 +61,7 @@ local function take_compiled(compiled, read_configs)
   local given, why = file:evaluate()
   if not given then return nil, why, "script" end
   local script = take_table(given, file.chunk, read_configs, file.version)
-  script.files, files.may_be_used = files, file:mentions "io"
-  files.opened.may_be_compiled = file:may_be_compiled()
+  script.files = files
   function script.reload()
     local fresh, problem = file:evaluate()
     if not fresh then return nil, problem end
