@@ -309,7 +309,7 @@ repeat
   write(random(0, 2))
   watched_step()
   local view = job.engine.run.views.busy_view
-  if view and view.is_blank and view.after then blank_steps = blank_steps + 1 end
+  if view and view.is_blank and view.has_begun_phase then blank_steps = blank_steps + 1 end
   if view and view.is_blank and random(4) == 1 then check(sim.after_power_failure(disk), true) end
 until job:stats().complete or seed % 2 == 0 and blank_steps > 3
 build()

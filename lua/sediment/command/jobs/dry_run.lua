@@ -105,7 +105,7 @@ end
 -- The group whose job has last built a view.
 local function builder_of(self, name)
   local version = versions.read(stored(self.tables, name .. MEMO))
-  return version and version.group
+  return version and version.consumer_group
 end
 
 -- A job's record also names the views that have since been deleted, or moved to another job.
@@ -123,7 +123,7 @@ local function build_and_compare(self, script, host)
   local group = builder_of(self, plan.order[1]) or script.group
   local positions = ends.with_commits(store, group, {})
   local job = job_commit.view_status((store:group(group) or {}).offsets or {})
-  self.job = job and job.code == plan.code and job or {}
+  self.job = job and job.code == plan.digest and job or {}
   core.life(self.copy).registry = { schemas = require("sediment.registry").of(store) }
   for _, name in ipairs(script.reads) do
     topics[name] = store:topic(name)

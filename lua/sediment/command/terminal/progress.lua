@@ -119,7 +119,8 @@ function Progress:finish(rest)
   local ms = core.monotonic_ms() - self.began
   local fast = ms >= 100 and (" (%s)"):format(amounts(self.records, self.bytes, ms)) or ""
   local amount = text.count(self.records, "record")
-  if self.views and self.views.rows > 0 then amount, fast = text.count(self.views.rows, "row") .. " and " .. amount, "" end
+  local row_count = self.views and self.views.visited_row_count or 0
+  if row_count > 0 then amount, fast = text.count(row_count, "row") .. " and " .. amount, "" end
   text.complain(self.name, ("%s in %.1f s%s%s"):format(amount, ms / 1000, fast, rest or ""))
 end
 

@@ -7,7 +7,7 @@ local OTHER_MODULES = "release 0.7.0 has run the job, and does not notice an edi
 
 local function find_obstacle(job, saved)
   local run = job.run
-  local is_same_script = job.record.newest.views == run.script.plan.text_code
+  local is_same_script = job.record.newest.views == run.script.plan.text_digest
   for _, topic in ipairs(run.script.reads) do
     local has_commits = is_same_script and saved.positions[topic] and not job:lacks_commits(topic)
     if not has_commits then return NO_COMMITS:format(topic) end

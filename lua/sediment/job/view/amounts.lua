@@ -18,6 +18,7 @@ local BAD_NAME = "emit: an identifier of up to 64 bytes expected as the name of 
 
 -- ---- from an amount to units ----
 
+-- With fewer than 3 decimals, "1.500" may well mean 1500, so it is rejected.
 local function may_have_thousands(text, decimals)
   return decimals < 3 and text:find(THOUSANDS) ~= nil
 end
@@ -42,6 +43,7 @@ local function units_of_text(text, decimals)
 end
 
 -- Rounds to the nearest unit only if the distance looks like the error of float arithmetic.
+-- Otherwise it returns nil.
 local function units_of_number(number, decimals)
   local scaled = number * 10 ^ decimals
   local units = scaled % 1 == 0 and scaled or floor(scaled + 0.5)
@@ -91,7 +93,9 @@ local function to_units(amount, decimals)
   return reject(amount, decimals)
 end
 
--- ---- from units to the words of facts ----
+-- ---- from units to words ----
+--
+-- A row's facts store each amount as a *word*, which is its units, and any decimals and name.
 
 -- A null or an empty text is no amount.
 local function is_missing(amount) return amount == "" or type(amount) == "userdata" end

@@ -2,7 +2,8 @@
 --
 -- In a first build, each view starts out *blank*: it is empty, and so is its memo. The phase `rows`
 -- then visits each row exactly once, so no row has old results, and the job never reads the memo.
--- It therefore appends only to the memo's log, and builds the memo's table by one sort at the end.
+-- Commits therefore append to the memo's log without updating its file, and one sort builds that
+-- file at the end. The ledger keeps the totals of all groups in memory meanwhile.
 --
 -- A change would have to read the memo, so new records wait while a blank view is being filled.
 -- Blankness is never saved. If the build is interrupted, the next run continues it as usual.
@@ -16,18 +17,17 @@ local blank = {}
 local SORT_STEPS = 30 -- in one slice
 local TOTALS_BYTES_MAX = 16 * 1024 * 1024 -- about 130,000 groups
 
--- Two limits for reserve_keys. It reserves at most this many times the keys that the view has,
+-- A view's file is enlarged to at most this many times its keys at once.
 local GROWTH_MAX = 64
 
--- and at most one key for this many free bytes of the disk, so that it cannot fill the disk.
+-- It gets room for at most one key for this many free bytes, so that it cannot fill the disk.
 local DISK_BYTES_PER_KEY = 1000
 
---- Whether the view is blank, and its pass has begun.
+--- Whether a blank view has some of its rows: its phase `rows` is under way, or has ended.
 ---@param view sediment.view
 ---@return boolean
 function blank.is_filling(view)
-  local has_begun_phase = view.after ~= nil
-  return view.is_blank and (has_begun_phase or view.has_visited_rows)
+  return view.is_blank and (view.has_begun_phase or view.has_visited_rows)
 end
 
 --- Ends the view's blankness. Call it before any write that is not a visit of the phase `rows`.
@@ -35,7 +35,7 @@ end
 function blank.finish(view)
   view.is_blank = false
   view.memo.is_log_only = false
-  view.out.kv.map:expect(0) -- This undoes reserve_keys.
+  view.out.kv.map:expect(0) -- The file need not grow any further; see reserve_keys.
 end
 
 -- ---- records ----
@@ -43,17 +43,17 @@ end
 --- Whether new records wait, because a blank view is being filled.
 ---@param job sediment.view.job
 ---@return boolean
-function blank.holds_records(job)
+function blank.delays_records(job)
   return job.busy_view ~= nil and blank.is_filling(job.busy_view)
 end
 
---- While records wait, this moves the job past those that it has written to the view. A later run
---- would otherwise have to check each of them.
+--- While the inputs' records wait, this moves the job past its own writes to the view. A later run
+--- would otherwise have to check each of those.
 ---@param job sediment.view.job
 function blank.skip_own_records(job)
   local run, view = job.run, assert(job.busy_view)
-  for p in pairs(view.own_writes.positions) do
-    local offset = view.own_writes:first_unhandled(p)
+  for p in pairs(view.handled_output.positions) do
+    local offset = view.handled_output:first_unhandled(p)
     local has_moved = run.positions:advance { [view.name] = { [p] = offset } }
     if has_moved then run.source:seek_partition(view.name, p, offset) end
   end
@@ -62,27 +62,36 @@ end
 
 -- ---- commits ----
 
--- The view's own file stays current for its readers. This estimates from the rows so far how many
--- keys it will have, and reserves room for those, so that it need not be rewritten again and again.
+-- Unlike the memo's file, that of the view is updated by each commit. This estimates the view's
+-- final number of keys and reserves room for them, so that the file is not rewritten as it grows.
 local function reserve_keys(view)
   local growth = math.min(view.from.kv:count() / view.rows_done, GROWTH_MAX)
   local affordable_keys = core.disk_room(view.job.run.options.store) / DISK_BYTES_PER_KEY
-  local expected_keys = (view.out.kv:count() + view.out.commit_count) * growth
+  local expected_keys = (view.out.kv:count() + view.out.write_count) * growth
   view.out.kv.map:expect(math.floor(math.min(expected_keys, affordable_keys)))
 end
 
 --- Completes the writes of a blank view for a commit. It publishes no group yet.
 ---@param view sediment.view
 function blank.complete_writes(view)
-  -- The ledger keeps all totals in memory, because it cannot read them back from the memo.
+  -- This writes the changed totals to the memo, and returns the memory that all of them take.
   local totals_bytes = view.ledger:save_groups()
-  view.has_many_groups = totals_bytes > TOTALS_BYTES_MAX
+  view.has_large_totals = totals_bytes > TOTALS_BYTES_MAX
   view.out:count_writes()
-  if blank.is_filling(view) then view.memo:drop_file() end
+  if blank.is_filling(view) then view.memo:stop_updating_file() end
   if view.rows_done > 0 then reserve_keys(view) end
 end
 
 -- ---- the end ----
+
+--- Whether the memo must get its file before this phase can continue. Each phase but `rows` reads
+--- the memo, and so does that one once the totals no longer fit in memory.
+---@param view sediment.view
+---@param phase string
+---@return boolean
+function blank.must_end(view, phase)
+  return view.is_blank and (phase ~= "rows" or view.has_large_totals)
+end
 
 --- Takes a slice of the sort that builds the memo's file. At its end the view is no longer blank.
 ---@param view sediment.view
@@ -91,7 +100,8 @@ function blank.sort_memo(view)
   for _ = 1, SORT_STEPS do
     if memo_files.build_step(view.memo.kv.map, view.memo_sort) == "done" then
       blank.finish(view)
-      -- The records that have waited come next, so that no view gets ready with outdated rows.
+      -- The rebuild continues only after the records that have waited, or the view could become
+      -- ready with outdated rows.
       view.awaited_ends = ends.of(view.job.run.source.topics)
       return
     end

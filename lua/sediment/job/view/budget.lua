@@ -19,9 +19,9 @@ local OVERTIME_S = 0.008
 ---@param job sediment.view.job
 ---@return boolean
 function budget.is_full(job)
-  if job.bytes >= job.most_bytes then return true end
-  if job.was_complete or not job.busy_view then return false end
-  return job.busy_view.out.writes:count_all() >= NEW_KEYS_MAX
+  if job.pending_bytes >= job.pending_bytes_max then return true end
+  local is_in_first_build = not job.was_complete and job.busy_view ~= nil
+  return is_in_first_build and job.busy_view.out.writes:count_all() >= NEW_KEYS_MAX
 end
 
 --- Commits if the commit is full. This can happen in the middle of a record. The committed position
@@ -49,6 +49,7 @@ function budget.ask_to_continue(job)
   job.pace()
   if budget.is_full(job) then return false end
   if run.now() < run.return_at then return true end
+  -- The overtime begins with the first such call in a step, and counts only CPU time.
   run.overtime_end = run.overtime_end or os.clock() + OVERTIME_S
   return os.clock() < run.overtime_end
 end
@@ -56,12 +57,13 @@ end
 --- For a long loop during the start. Once the timeout of the program's call has passed, this ends
 --- the run, and the next one continues the loop.
 ---@param job sediment.view.job
-function budget.restart_if_late(job)
+function budget.end_run_if_late(job)
   local run = job.run
   job.pace()
   if run.now() < run.return_at then return end
   run.is_script_current = true -- The next run need not load the script again.
-  run.trials = run.options.trials -- The run hands the progress of repair.lua to the next.
+  -- This is the progress of repair.lua. The next run gets `run.trials` as its `options.trials`.
+  run.trials = run.options.trials
   errors.fail(RESTART, "the start of the views continues")
 end
 

@@ -17,7 +17,7 @@ local changes = {}
 local LIST_KEYS_MAX = 100 -- The rest of a list is left to a scan, so that records need not wait.
 
 --- A key of an input has been written.
----@class sediment.view.change
+---@class sediment.view.input_change
 ---@field input sediment.view.input
 ---@field key string
 ---@field cause sediment.view.cause
@@ -25,7 +25,8 @@ local LIST_KEYS_MAX = 100 -- The rest of a list is left to a scan, so that recor
 
 -- ---- what each list of the memo means ----
 
--- The list FORMER is needed only until all views are current.
+-- During a rebuild, a row in the list FORMER may have been deleted while a repair ignored changes.
+-- Afterwards the list is no longer needed, and is deleted.
 local function handle_former_facts(view, id)
   if view.job.is_building then return rows.apply_missed_deletion(view, id) end
   view.memo:set(memo.FORMER .. id, nil)
@@ -36,27 +37,29 @@ local function publish_mixed_group(view, key, cause)
   groups.publish(view, key, cause)
 end
 
-local function pass_to_unbuilt_readers(view, key, cause)
+-- A reader that is already current gets the change twice, which is safe.
+local function pass_to_unfinished_readers(view, key, cause)
   local job = view.job
-  if view.has_unbuilt_reader then
+  if view.has_unfinished_reader then
     changes.apply(job, { input = job.inputs[view.name], key = key, cause = cause })
   end
   job.pace()
   view.memo:set(memo.CHANGED .. key, nil)
 end
 
--- By prefix: what to do with each suffix of the list. Any other list names rows that have changed.
+-- What to do with each key of a list. The other lists, DEPENDENTS and DEFERRED, name rows that must
+-- be computed again.
 ---@type table<string, fun(view: sediment.view, suffix: string, cause: sediment.view.cause)>
 local LIST_HANDLERS = {
   [memo.FAILED] = rows.retry,
-  [memo.ROW] = rows.apply_missed_deletion,
+  [memo.ROW] = rows.apply_missed_deletion, -- If a start has skipped records, any row may be gone.
   [memo.FORMER] = handle_former_facts,
   [memo.MIXED] = publish_mixed_group,
-  [memo.CHANGED] = pass_to_unbuilt_readers,
+  [memo.CHANGED] = pass_to_unfinished_readers,
 }
 
 local function handle_listed_key(view, prefix, suffix, cause)
-  -- scans.add_key saves the cause of a single key as its value.
+  -- A key that is listed as tentative overrides the cause of its scan.
   if view.job.is_building and view.memo:get(prefix .. suffix) == memo.TENTATIVE then
     cause = "tentative change"
   end
@@ -67,6 +70,7 @@ end
 
 -- Handles a short list at once, and leaves a long one to a scan.
 local function handle_list(view, prefix, cause)
+  -- If the list is being scanned already, that scan must also cover the keys that it has passed.
   if view.scans[prefix] then return scans.add(view, prefix, cause) end
   local count = 0
   for suffix in view.memo:range(prefix) do
@@ -89,7 +93,8 @@ end
 ---@param scan sediment.view.scan
 function changes.take_slice(scan)
   local view, prefix = scan.view, scan.prefix
-  -- groups.publish_due leaves a single group to a scan if the commit has no room for it.
+  -- groups.publish_due leaves a single group to a scan if the commit has no room for it. The prefix
+  -- of such a scan is the whole key of that group in the memo.
   if memo.has_prefix(prefix, memo.GROUP) then
     groups.publish(view, prefix:sub(#memo.GROUP + 1), scan.cause)
     return scans.advance(scan, nil)
@@ -105,15 +110,16 @@ end
 
 --- Updates one view that reads the input.
 ---@param view sediment.view
----@param change sediment.view.change
+---@param change sediment.view.input_change
 function changes.apply_to_view(view, change)
   local input, key = change.input, change.key
   if view.is_blank then blank.finish(view) end
   if view.from == input then rows.change(view, { id = key, cause = change.cause }) end
   if not view.with[input.name] then return end
 
-  -- `first` and `last` depend on all keys that begin with some parts of a tuple.
-  local looked_up_keys = extensions.may_be_in_memo(view) and tuple.prefixes(key) or { key }
+  -- A row that has called `first` or `last` depends on the leading parts of the key.
+  local may_use_first_or_last = extensions.may_be_in_memo(view)
+  local looked_up_keys = may_use_first_or_last and tuple.prefixes(key) or { key }
   for _, looked_up in ipairs(looked_up_keys) do
     handle_list(view, memo.dependents(input.name, looked_up), change.cause)
   end
@@ -128,7 +134,7 @@ end
 
 --- Updates all views that read the input.
 ---@param job sediment.view.job
----@param change sediment.view.change
+---@param change sediment.view.input_change
 function changes.apply(job, change)
   for _, view in ipairs(change.input.readers) do
     budget.make_room(job)

@@ -18,10 +18,10 @@ for _, kind in ipairs(KINDS) do FIELD_TYPES[kind] = "function" end
 ---@class sediment.view.plan
 ---@field order string[] the views, each after those that it reads
 ---@field depth integer the length of the longest chain of views
----@field code string a digest of all that is known of the script
----@field text_code string the first part of `code`, which is all that release 0.7.0 computes
----@field modules? string the second part of `code`, a digest of the modules
----@field is_known boolean the script has a file or a `schema`, so that an edit changes `code`
+---@field digest string of all that is known of the script
+---@field text_digest string the first part of `digest`, which is all that release 0.7.0 computes
+---@field modules? string the second part of `digest`, which is that of the modules
+---@field can_detect_edits boolean the script has a file or a `schema`, so edits change `digest`
 
 --- Returns nil unless the view has exactly one kind.
 ---@param declared table the view's entry in the script
@@ -44,7 +44,8 @@ function declaration.inputs(declared)
   return names
 end
 
---- Whether a file has returned a script with views. It may instead define a topic named "views".
+--- Whether a file has returned a script with views. A file that defines topics can also have a
+--- field `views`, for a topic of that name.
 ---@param returned table
 ---@return boolean
 function declaration.is_in(returned)
@@ -58,7 +59,7 @@ end
 
 -- ---- checks ----
 --
--- Each of these returns a message, or nil if all is well.
+-- Each function whose name ends in `_problem` returns a message, or nil if all is well.
 
 local function is_list_of_strings(list)
   local count = 0
@@ -141,7 +142,8 @@ end
 -- infinite depth spreads to the result.
 local CYCLE = math.huge
 
--- Appends a view to `order`, after the views that it reads. Returns its depth.
+-- Appends a view to `order`, after the views that it reads. Returns its depth. Plain inputs get the
+-- depth 0, so the keys of `depths` become the names of all of the job's topics.
 local function sort_view(views, name, order, depths)
   if depths[name] then return depths[name] end
   if not views[name] then
@@ -170,17 +172,17 @@ local function digest_of(script, order, text_version)
   return core.digest("", parts)
 end
 
--- A version is "TEXT" or "TEXT+MODULES".
+-- A version is a digest of the file's text and arguments, then "+" and one of any modules.
 local function new_plan(script, order, depth, version)
-  local text_code = digest_of(script, order, version and version:match "^[^+]*")
+  local text_digest = digest_of(script, order, version and version:match "^[^+]*")
   local modules = version and version:match "%+(.+)"
   return {
     order = order,
     depth = depth,
-    text_code = text_code,
+    text_digest = text_digest,
     modules = modules,
-    code = text_code .. (modules or ""),
-    is_known = (version or script.schema) ~= nil,
+    digest = text_digest .. (modules or ""),
+    can_detect_edits = (version or script.schema) ~= nil,
   }
 end
 
@@ -191,7 +193,7 @@ local function set_implied_fields(script, plan, topic_names)
   script.on_record = error -- It is never called, because records.lua takes the records.
   script.exactly_once = true
   script.checkpoint = false
-  script.schema = script.schema or plan.code
+  script.schema = script.schema or plan.digest
 end
 
 --- Checks a script's `views`, if it has any, and sets the fields that they imply.

@@ -7,13 +7,13 @@ local edges = {}
 
 ---@alias sediment.view.edge "first"|"last"
 
---- What this file has found out about an input's `commit_rows`.
+--- What this file has found out about an input's `snapshot`.
 ---@class sediment.view.edge_cache
 ---@field first table<string, { key?: string }> by prefix
 ---@field last table<string, { key?: string }>
 ---@field changed table<string, table<string, true>> by prefix: the keys that may differ from `kv`
 
--- Returns the outermost key that the table has, and that `read` finds as well.
+-- Returns the table's first or last key that `read` finds too. A snapshot may lack some keys.
 local function find_in_table(input, prefix, edge)
   for key in input.kv:range { prefix = prefix, reverse = edge == "last" } do
     if input:read(key) then return key end
@@ -21,7 +21,7 @@ local function find_in_table(input, prefix, edge)
 end
 
 local function add_changed_keys(input, changed)
-  for _, key in ipairs(input.commit_rows:take_changed_keys()) do
+  for _, key in ipairs(input.snapshot:take_changed_keys()) do
     for _, prefix in ipairs(tuple.prefixes(key)) do
       changed[prefix] = changed[prefix] or {}
       changed[prefix][key] = true
@@ -35,15 +35,15 @@ local function is_further_out(key, other, edge)
   return not less(key, other)
 end
 
--- The rows of a commit cannot be read in order. So this takes the table's answer, and compares it
--- with each key in which those rows may differ from the table.
-local function find_in_commit_rows(input, prefix, edge)
+-- A snapshot cannot be read in order. So this takes the table's answer, and compares it with each
+-- key in which the snapshot may differ from the table.
+local function find_in_snapshot(input, prefix, edge)
   input.edge_cache = input.edge_cache or { first = {}, last = {}, changed = {} }
   local cache = input.edge_cache
   if cache[edge][prefix] then return cache[edge][prefix].key end
 
   local best = find_in_table(input, prefix, edge)
-  -- This comes second, so that it also lists the keys that were deleted during that search.
+  -- The changed keys are listed after that search, so that they include any deleted during it.
   add_changed_keys(input, cache.changed)
   for key in pairs(cache.changed[prefix] or {}) do
     if is_further_out(key, best, edge) and input:read(key) then best = key end
@@ -58,7 +58,7 @@ end
 ---@param edge sediment.view.edge
 ---@return string?
 function edges.read(input, prefix, edge)
-  local find = input.commit_rows and find_in_commit_rows or find_in_table
+  local find = input.snapshot and find_in_snapshot or find_in_table
   local key = find(input, prefix, edge)
   return key and input:read(key)
 end

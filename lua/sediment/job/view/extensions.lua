@@ -2,8 +2,9 @@
 --
 -- The *extensions* are the features that 0.7.0 lacks: decimals, named amounts, `first` and `last`.
 -- That release runs a job only if each memo has the id of its view's topic under the key TOPIC.
--- While a memo may have keys of an extension, the id is under MARKED instead, followed by one of
--- the suffixes below. The only thing that 0.7.0 can then still do is a repair, which checks no id.
+-- While a memo may have keys of an extension, the id is under MARKED instead, followed by
+-- " used" if the present script uses one. The only thing that 0.7.0 can then still do is a repair,
+-- which checks no id.
 local memo = require "sediment.job.view.memo"
 local partitions = require "sediment.job.input.partitions"
 
@@ -56,7 +57,8 @@ local function save(view, state)
   view.extensions = state
 end
 
---- Also saves the id of the view's topic, which may have been recreated.
+--- Changes "used" to "left over", until the script uses an extension again. It also saves the id of
+--- the view's topic, which may have been recreated.
 ---@param view sediment.view
 function extensions.begin_rebuild(view)
   save(view, view.extensions == "none" and "none" or "left over")

@@ -7,11 +7,6 @@ local failed_edit = {}
 local ERROR = "%s\n  in view %s, %s %s\n  the changed script would remove this %s; " ..
   "correct the script or the data, go back to the old script, or accept that with --from earliest"
 
-local function has_failing_group(view)
-  local next_failure = view.memo:range(memo.FAILED .. failures.of_group "")
-  return next_failure() ~= nil
-end
-
 local function do_all_groups_fail(view)
   for key in view.memo:range(memo.GROUP) do
     if not failures.is_bad_data(view, failures.of_group(key)) then return false end
@@ -19,23 +14,31 @@ local function do_all_groups_fail(view)
   return true
 end
 
--- Whether everything in the view fails, and some of those failures have begun since the edit.
+-- Bad data alone makes an edit fail if it leaves nothing of the view, since the script is then the
+-- likely cause. That is so if something has begun to fail since the edit, and
+--
+--  * the view is empty, because failed changes have removed its results; or
+--  * some group fails, and no group has a value or succeeds; or
+--  * no group fails, but all rows do.
 local function fails_entirely(view)
   local new_failure = view.memo:get(memo.NEW_FAILURE)
   if not new_failure then return false end
+
   local is_empty = view.out:is_committed_empty()
-  local has_lost_results = new_failure == memo.LOST -- A failed change has removed a result.
+  local has_lost_results = new_failure == memo.LOST
   if is_empty and has_lost_results then return true end
-  if has_failing_group(view) then return is_empty or do_all_groups_fail(view) end
-  -- Only rows fail, and each has one entry in the list.
-  local row_count = view.from.kv:count()
-  return view.failure_count >= row_count
+
+  local has_failing_group = view.memo:has_key_in(memo.FAILED .. failures.GROUP_PREFIX)
+  if has_failing_group then return is_empty or do_all_groups_fail(view) end
+
+  local failing_row_count, row_count = view.failure_count, view.from.kv:count()
+  return failing_row_count >= row_count
 end
 
 --- Whether the edit has failed in this view.
 ---@param view sediment.view
 ---@return boolean
-function failed_edit.is_in(view)
+function failed_edit.is_in_view(view)
   if not view.edit or view.failure_count == 0 then return false end
   return view.blamed_count > 0 or fails_entirely(view)
 end
@@ -43,7 +46,7 @@ end
 -- Returns the first view, up to `last` in the plan's order, in which the edit has failed.
 local function find_up_to(last)
   for _, view in ipairs(last.job.views) do
-    if failed_edit.is_in(view) then return view end
+    if failed_edit.is_in_view(view) then return view end
     if view == last then return nil end
   end
 end
@@ -51,7 +54,7 @@ end
 --- Whether the edit has failed in this view, or in one that precedes it in the plan.
 ---@param view sediment.view
 ---@return boolean
-function failed_edit.is_in_or_before(view) return find_up_to(view) ~= nil end
+function failed_edit.is_in_view_or_earlier(view) return find_up_to(view) ~= nil end
 
 --- Returns the job's error if an edit has failed. Call it when the failures are committed.
 ---@param job sediment.view.job

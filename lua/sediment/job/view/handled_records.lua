@@ -24,7 +24,8 @@ local function has_only_own_records(self, commit, log_ends)
   local growth = 0
   for p, log_end in pairs(log_ends) do
     local end_before = commit.ends_before[p] or 0
-    if end_before > (self.positions[p] or 0) then return false end
+    local has_unhandled_record = end_before > (self.positions[p] or 0)
+    if has_unhandled_record then return false end
     growth = growth + log_end - end_before
   end
   return growth == commit.count
@@ -47,7 +48,7 @@ function HandledRecords:expect_writes(count)
 end
 
 --- Returns the first offset that the job has yet to handle. The first call after a commit also
---- finds out whether that commit has moved it.
+--- advances that offset past the commit's writes, if no other process has written.
 ---@param p integer
 ---@return integer
 function HandledRecords:first_unhandled(p)

@@ -2,7 +2,7 @@
 --
 -- A job of store:job keeps running after a failed edit, and so keeps its group. A run of the
 -- command may be able to end the failure. It asks for the group by holding a lock until it ends,
--- and the program's job yields when it finds that lock taken.
+-- and the program's job releases the group when it finds that lock taken.
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
 local job_commit = require "sediment.metadata.job_commit"
@@ -12,7 +12,7 @@ local handover = {}
 local TIMEOUT_MS = 10000
 local POLL_MS = 50
 
--- Returns nil if another process, or another job, holds the lock.
+-- Opening a checkpoint locks its name. Returns nil if another process or job holds that lock.
 local function try_lock(store, name)
   return errors.unless("busy", core.checkpoint_open, store, name)
 end
@@ -38,11 +38,12 @@ local function may_end_failure(script, options)
   local status = group and job_commit.view_status(group.offsets)
   local has_failed_edit = status and status.rejected
   if not has_failed_edit then return false end
-  return assert(status).code ~= script.plan.code or options.from == "earliest"
+  return assert(status).code ~= script.plan.digest or options.from == "earliest"
 end
 
 --- For the command. Returns once it has the group's lock, or once it is clear that it will not get
---- it. Both locks are kept in `options.locks`, and released when the job ends.
+--- it. `options.locks` keeps the lock of the request, and as `file` that of the group, until the
+--- job ends.
 ---@param script table
 ---@param options sediment.job.options
 ---@param host sediment.job.host

@@ -10,8 +10,9 @@ local must, read_in_c = errors.must, core.view_read
 -- The read in C returns this for a row with a deadline, and for a table without a current file.
 local DECLINED = false
 
---- An input's rows as of a commit: those of a cut, or those of a view with its uncommitted writes.
----@class sediment.view.rows
+--- An input's rows while a commit is prepared: those at a cut, or those of a view with its
+--- uncommitted writes.
+---@class sediment.view.snapshot
 ---@field get fun(self: any, key: string): string?
 ---@field take_changed_keys fun(self: any): string[] returns the keys whose rows may differ from
 --- the table's, except the keys that an earlier call has returned
@@ -20,16 +21,16 @@ local DECLINED = false
 ---@field name string
 ---@field topic sediment.topic
 ---@field kv table has the current rows
----@field commit_rows? sediment.view.rows takes the place of `kv` while a commit is prepared
+---@field snapshot? sediment.view.snapshot reads use it instead of `kv`
 ---@field readers sediment.view[] in the plan's order
 ---@field handled sediment.view.handled_records
 ---@field format? sediment.format unless the rows are JSON or plain text
 ---@field decode fun(text: string): any
----@field has_tuples boolean a key of several parts is a tuple
+---@field has_tuples boolean its keys are tuples, so a lookup of several parts makes a tuple
 ---@field has_expiry boolean expired rows get tombstones
 ---@field has_read_deadline boolean the job has read a row with a deadline, without `has_expiry`
----@field may_differ_from_file boolean the table's file may lack a version of a row that the job has
---- seen, because the job has read while that file was out of date, or has found the row expired
+---@field may_differ_from_file boolean the job may have seen a row as the table's file never had it,
+--- because the file was out of date or the row had expired. repeats.lua then cannot trust the file
 ---@field edge_cache? sediment.view.edge_cache
 ---@field recent_keys? sediment.view.recent_keys
 local Input = {}
@@ -37,7 +38,8 @@ Input.__index = Input
 
 -- ---- opening ----
 
--- A null is a userdata. An array keeps its nulls, because a nil would end it.
+-- Removes the null fields of a decoded row. A null is a userdata. An array keeps its nulls, because
+-- a nil would end it.
 local function without_nulls(value)
   if type(value) == "userdata" then return nil end
   if type(value) ~= "table" then return value end
@@ -74,7 +76,7 @@ function Input.open(job, name, format)
     handled = HandledRecords.new(topic, {}),
     decode = as_text,
     has_tuples = has_tuples(declared_views, name),
-    has_expiry = is_view or must(topic:config())["key.expiry"],
+    has_expiry = is_view or must(topic:config())["key.expiry"], -- A view's rows never expire.
     has_read_deadline = false,
     may_differ_from_file = false,
   }, Input)
@@ -99,21 +101,21 @@ function Input:is_empty()
   return not first_key
 end
 
---- Makes `read` use other rows. Without an argument, it uses the current rows again.
----@param rows? sediment.view.rows
-function Input:read_from(rows)
-  self.commit_rows = rows
+--- Makes `read` use a snapshot. With nil, it uses the current rows again.
+---@param snapshot? sediment.view.snapshot
+function Input:use_snapshot(snapshot)
+  self.snapshot = snapshot
   self.edge_cache = nil
 end
 
 local function has_deadline(self, key)
   local _, deadline = self.kv:holds(key)
-  return deadline ~= nil and deadline ~= false
+  return deadline and true or false
 end
 
 --- Returns a row's text, after fetching any schema that `decode` needs for it.
 ---
---- A read also notes two facts for later: `has_read_deadline` for `secure`, and
+--- A read also notes two facts for later: `has_read_deadline` for the next commit, and
 --- `may_differ_from_file` for repeats.lua.
 ---@param key string
 ---@return string?
@@ -121,9 +123,9 @@ function Input:read(key)
   local kv = self.kv
   ---@type any
   local text = DECLINED
-  if not self.commit_rows then text = read_in_c(nil, kv.source, key) end
+  if not self.snapshot then text = read_in_c(nil, kv.source, key) end
   local is_read_by_lua = text == DECLINED
-  if is_read_by_lua then text = (self.commit_rows or kv):get(key) end
+  if is_read_by_lua then text = (self.snapshot or kv):get(key) end
   if kv.source ~= kv.map then self.may_differ_from_file = true end
   if not text then return nil end
 
@@ -135,16 +137,17 @@ function Input:read(key)
   return text
 end
 
---- Call it before each commit, so that no crash or expiry leaves a result without its row.
-function Input:secure()
-  -- The job learns of an expiry only from a tombstone, and those are written only in topics with
-  -- the config `key.expiry`. A mirror can copy rows with deadlines into a topic that lacks it.
-  if self.has_read_deadline then
-    tasks.enable_expiry(self.topic)
-    self.has_expiry, self.has_read_deadline = true, false
-  end
-  -- The job reads current rows, which may not be durable yet. They must become durable before their
-  -- results do.
+--- The job learns of an expiry only from a tombstone, and those are written only in topics with the
+--- config `key.expiry`. A mirror can copy rows with deadlines into a topic that lacks it.
+function Input:enable_expiry_if_needed()
+  if not self.has_read_deadline then return end
+  tasks.enable_expiry(self.topic)
+  self.has_expiry, self.has_read_deadline = true, false
+end
+
+--- The job reads current rows, which may not be durable yet. They must become durable before their
+--- results do.
+function Input:flush()
   must(waits.flush_all(self.topic))
 end
 

@@ -1,7 +1,8 @@
 -- Opens a view's ledger, and stores the results that it has collected.
 --
 -- The ledger (csrc/lua/view/ledger.c) collects the results of one call of the view's function. It
--- converts plain strings and integers itself, and calls the rules below for any other value.
+-- converts plain strings and integers itself, and calls the conversion rules below for any other
+-- value.
 local amounts = require "sediment.job.view.amounts"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
@@ -18,20 +19,24 @@ local BAD_TEXT = "the parts of a key that is no tuple must be strings or integer
 local RETURNED_BY_OTHER = "%s: pass the results to view:emit; only a map returns one"
 local RETURNED_TWO = "a map returns one value, for the row's key; for another key, use collect"
 
---- Storing a row's results changes the totals of groups. This says what then publishes them.
----@alias sediment.view.publisher
----| "commit" # the next one
----| "pass" # its phase `groups`, which takes each group straight to its new value
+--- Storing a row's results changes the totals of groups. This says when those are published.
+---@alias sediment.view.publish_in "commit"|"pass"
+
+--- By the next commit.
+ledger.PUBLISH_IN_COMMIT = "commit"
+
+--- By the phase `groups` of the present pass, so that users see no partial totals.
+ledger.PUBLISH_IN_PASS = "pass"
 
 ---@return any nothing it never returns
 local function fail(message, ...) error(message:format(...), 0) end
 
--- ---- the rules ----
+-- ---- the conversion rules ----
 
 -- A number with 15 or 16 digits may be exact, but `..` writes it as in 1.2345678901235e+14.
 local function has_rounded_number(text)
-  if #text <= 6 or not text:find("e+1", 1, true) then return false end
-  return text:find "%d%.%d+e%+1[45]" ~= nil
+  local passes_cheap_test = #text > 6 and text:find("e+1", 1, true) ~= nil
+  return passes_cheap_test and text:find "%d%.%d+e%+1[45]" ~= nil
 end
 
 -- Converts a part of a key that is no tuple.
@@ -49,9 +54,11 @@ local function list_to_key(parts)
     local follows_nil = type(i) == "number" and i > 1 and parts[i - 1] == nil
     if follows_nil or type(part) == "userdata" then return nil end
   end
-  return tuple.bytes(parts) or to_text(parts)
+  return tuple.bytes(parts) or fail(BAD_TEXT, check.shown(parts))
 end
 
+-- Besides the parts of keys, the ledger has Lua convert amounts, and reject what a function has
+-- wrongly returned.
 local function rules_of(view)
   local rules = { text = to_text, part = to_tuple_part, list = list_to_key }
 
@@ -75,9 +82,9 @@ end
 ---@param argument table the second argument of the view's function
 ---@return any, table<string, function>
 function ledger.open(view, argument)
-  local most_bytes = math.min(view.most_bytes, ROW_BYTES_MAX)
-  return core.view_ledger(rules_of(view), view.kind, argument, view.job.encode, view.out.writes,
-    view.memo.writes, most_bytes, view.decimals)
+  local bytes_max = math.min(view.value_bytes_max, ROW_BYTES_MAX)
+  return core.view_ledger(rules_of(view), view.kind, argument, view.job.encode,
+    view.out.writes, view.memo.writes, bytes_max, view.decimals)
 end
 
 -- ---- results ----
@@ -86,32 +93,33 @@ end
 ---@param view sediment.view
 ---@return boolean
 function ledger.has_results(view)
-  local facts, has_entry = view.ledger:results()
-  return has_entry or next(memo.result_keys(facts)) ~= nil
+  local facts, has_own_key = view.ledger:results()
+  return has_own_key or next(memo.result_keys(facts)) ~= nil
 end
 
--- The ledger cannot read a memo whose table has no current file, so Lua reads the old row for it.
-local function replace_given(view, publisher)
+-- The ledger cannot read a memo that has no current file. Lua then reads for it the row's old
+-- facts, and its values in the memo's lists.
+local function replace_with_old_facts(view, publish_in)
   local id = view.call.id
   local old_facts, old_values = view:saved_facts(id), {}
   for prefix in pairs(memo.lists(old_facts)) do old_values[prefix] = view.memo:get(prefix .. id) end
-  return view.closures.replace_given(publisher, old_facts, old_values)
+  return view.closures.replace_given(publish_in, old_facts, old_values)
 end
 
 -- Returns the bytes that it has added to the commit, or nil if the row's facts are corrupt.
-local function replace(view, publisher)
-  if view.is_blank then return view.closures.add(publisher) end
-  local bytes, reason = view.closures.replace(publisher, view.memo.kv.source)
-  if reason == "unreadable" then return replace_given(view, publisher) end
+local function replace(view, publish_in)
+  if view.is_blank then return view.closures.add(publish_in) end
+  local bytes, reason = view.closures.replace(publish_in, view.memo.kv.source)
+  if reason == "unreadable" then return replace_with_old_facts(view, publish_in) end
   return bytes
 end
 
 --- Replaces a row's results, in the view and in the memo, with those of the last call.
 ---@param view sediment.view
----@param publisher sediment.view.publisher
-function ledger.store_results(view, publisher)
-  local bytes = replace(view, publisher) or memo.fail()
-  view.job.bytes = view.job.bytes + bytes
+---@param publish_in sediment.view.publish_in
+function ledger.store_results(view, publish_in)
+  local bytes = replace(view, publish_in) or memo.fail()
+  view.job.pending_bytes = view.job.pending_bytes + bytes
 end
 
 return ledger

@@ -6,15 +6,15 @@ local edges = require "sediment.job.view.edges"
 local lookups = {}
 
 -- A function that follows references in a circle recurses without end, and Lua 5.4 would take
--- seconds to overflow its stack. So after this many lookups, a call fails if its stack is that deep
--- too.
+-- seconds to overflow its stack. So a call with many lookups fails if its stack is this deep.
 local DEPTH_MAX = 40000
+local LOOKUPS_PER_DEPTH_CHECK = 40000
 
 ---@return any nothing it never returns
 local function fail(message, ...) error(message:format(...), 0) end
 
---- Notes that the present call reads an input. If that input is a busy view, and `view` is busy
---- too, the call's results may be premature. It then returns that input.
+--- Call it when the function reads an input. If both `view` and that input are busy views, the
+--- results may be premature. This then adds the input to `call.busy_views`, and returns it.
 ---@param view sediment.view
 ---@param input_name string
 ---@return sediment.view?
@@ -46,7 +46,8 @@ local function check_depth()
   if debug.getinfo(DEPTH_MAX, "") then fail "stack overflow" end
 end
 
--- A failure of the store is not the row's, so the call fails even if the function catches it.
+-- A failure of the store is not the row's, so the run ends even if the function catches it. A stack
+-- overflow is different: it comes from the function's own recursion, and fails only the row.
 local function raise_read_failure(call, raised)
   local is_caused_by_function = tostring(raised):find "stack overflow"
   if not is_caused_by_function then call.store_failure = raised end
@@ -70,15 +71,16 @@ function lookups.new_method(call, method)
     if not is_get then view.has_used_extension = true end
 
     local is_tuple = not is_get or (part_count > 1 and input.has_tuples)
+    -- Both make a key of the parts, and note in the ledger that the row depends on it.
     local depend = is_tuple and depend_on_tuple or depend_on_text
     local key = depend(name, ...)
 
-    local joins = call.joins -- It is nil outside a pass.
+    local joins = call.lookup_counts -- It is nil outside a pass.
     local counts = joins and (joins[name] or add_counts(joins, name))
     if counts then counts.asked = counts.asked + 1 end
     if not key then return nil end -- One of its parts is nil.
     call.lookup_count = call.lookup_count + 1
-    if call.lookup_count % DEPTH_MAX == 0 then check_depth() end
+    if call.lookup_count % LOOKUPS_PER_DEPTH_CHECK == 0 then check_depth() end
 
     local read = is_get and input.read or edges.read
     local ok, text = pcall(read, input, key, method)

@@ -20,7 +20,7 @@ function memo_files.build_step(map, progress)
   return status == steps.MORE and "more" or "done"
 end
 
--- Besides the memos of the present views, the job opens those of earlier scripts (start.lua). The
+-- Besides the memos of the present views, the job opens those of earlier scripts (opening.lua). The
 -- job's record lists those among its outputs.
 local function list_topics(job)
   local names = check.sorted_keys(job.run.storage.record.outputs)
@@ -37,10 +37,10 @@ end
 
 local function build(job, map)
   local progress = {}
-  map:require_order()
+  map:require_order() -- A memo is read by ranges.
   -- A map has a count as soon as it has a file.
   while not map:count() and memo_files.build_step(map, progress) == "more" do
-    budget.restart_if_late(job)
+    budget.end_run_if_late(job) -- The next run then continues this loop.
   end
   map:close()
 end
@@ -50,7 +50,7 @@ end
 ---@param job sediment.view.job
 function memo_files.build_missing(job)
   -- An open map holds the state of its sort, so it must outlive a run that ends early. It is
-  -- therefore kept among the views' locks, which last until the job ends.
+  -- therefore kept among the views' locks, which last until the job ends. Those have names as keys.
   local open_maps = job.run.options.locks.views
   for i, name in ipairs(list_topics(job)) do
     open_maps[i] = open_maps[i] or open_map(job.run.options.store, name)

@@ -17,7 +17,8 @@ local SLICE_PAGES = 10
 ---@field kv table
 ---@field prefix string
 ---@field after? string the suffix after which a slice begins
----@field except? table a kv; to save time, a page may omit the suffixes that are keys of that table
+---@field except? table a kv; to save time, a page may omit the suffixes that are keys of that
+--- table. The caller must still check the others
 
 -- For a table that has no current file, which the function in C needs.
 local function read_keys(range, after_key, page)
@@ -33,9 +34,9 @@ end
 
 --- Fills `page` with the keys that follow `after_key`, or with the first keys of the range.
 ---@param range sediment.view.range
----@param after_key? string
+---@param after_key? string a whole key, with the prefix
 ---@param page sediment.view.page
----@return integer length
+---@return integer length of the page, which is twice the number of its keys
 ---@return string? last_key nil at the end of the range
 function pages.read(range, after_key, page)
   local except = range.except and range.except.source

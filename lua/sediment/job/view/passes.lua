@@ -1,13 +1,13 @@
 -- Says where a view is in its rebuild.
 --
 -- `view.phases` lists the phases that are left, separated by spaces, as the memo saves them. The
--- first is the current one, and rebuild.lua says what each does. The list can hold the rest of one
+-- first is the current one, and phases.lua says what each does. The list can hold the rest of one
 -- pass, followed by another full pass.
 local memo = require "sediment.job.view.memo"
 
 local passes = {}
 
---- The first build of an empty view.
+--- The first build of an empty `map` or `index`. The phase `groups` then finds nothing to publish.
 passes.FIRST = "rows groups"
 
 --- The first build of an empty `sum` or `collect`. It also looks for strays: if a change publishes
@@ -15,8 +15,8 @@ passes.FIRST = "rows groups"
 --- cannot remove it from the view.
 passes.FIRST_WITH_GROUPS = "rows groups strays"
 
---- The usual rebuild. The phase `failed` comes last because it rarely writes to the view. The job
---- has then read all of the view's records by the end of the pass, and reports no lag.
+--- The usual rebuild. The job reads what it writes to its views. The phase `failed` rarely writes,
+--- so it comes last: the job catches up meanwhile, and the pass ends without lag.
 passes.FULL = "rows deleted groups strays failed"
 
 --- A repair. Its phase `memo` empties the memo.
@@ -24,6 +24,22 @@ passes.REPAIR = "memo rows groups strays failed"
 
 --- The rest of a repair, after the phase `memo`. Its phase `rows` fills the memo again.
 passes.REFILL = "rows groups strays failed"
+
+---@param view sediment.view must not be current
+---@return string
+function passes.current_phase(view) return view.phases:match "^%l+" end
+
+--- Returns the phases after the current one, or nil if that is the last.
+---@param view sediment.view must not be current
+---@return string?
+function passes.later_phases(view) return view.phases:match " (.+)" end
+
+---@param view sediment.view
+---@param name string
+---@return boolean
+function passes.has_phase_left(view, name)
+  return view.phases ~= nil and view.phases:find(name, 1, true) ~= nil
+end
 
 --- Whether a repair has yet to fill the memo, so that it cannot be trusted.
 ---@param view sediment.view
@@ -35,18 +51,23 @@ end
 --- Whether a full pass is next, and has not visited a row yet.
 ---@param view sediment.view
 ---@return boolean
-function passes.is_before_full_pass(view) return view.phases == passes.FULL and not view.after end
+function passes.is_before_full_pass(view)
+  return view.phases == passes.FULL and not view.has_begun_phase
+end
 
 --- Whether a full pass follows the current one.
 ---@param view sediment.view
 ---@return boolean
-function passes.has_next_pass(view) return view.phases:find(" " .. passes.FULL, 1, true) ~= nil end
+function passes.has_next_pass(view)
+  local after_another_phase = " " .. passes.FULL
+  return view.phases:find(after_another_phase, 1, true) ~= nil
+end
 
 --- Whether the present script, after an edit, has been called for all rows of the view.
 ---@param view sediment.view
 ---@return boolean
 function passes.has_tried_all_rows(view)
-  return view.memo:get(memo.TRIED) == view.job.plan.code
+  return view.memo:get(memo.TRIED) == view.job.plan.digest
 end
 
 --- Whether a group can still have values of the old script, which this pass is about to replace.
@@ -55,7 +76,8 @@ end
 function passes.has_mixed_groups(view)
   if not (view.edit and view.state.is_busy) then return false end
   if not passes.has_tried_all_rows(view) then return true end
-  return view.phases:find "^deleted" ~= nil -- Deleted rows keep their values until this ends.
+  -- The rows that the input no longer has keep their values until this phase ends.
+  return passes.current_phase(view) == "deleted"
 end
 
 --- Makes sure that a full pass will visit all rows once more.

@@ -3,6 +3,7 @@
 -- A topic can have two roles, and a view that other views read has both:
 --  * A record of an input is a change for the views that read it.
 --  * A record in a view that comes from another writer is an outside write, which the job undoes.
+--    It recognizes its own writes by handled_records.lua.
 local budget = require "sediment.job.view.budget"
 local changes = require "sediment.job.view.changes"
 local errors = require "sediment.base.errors"
@@ -14,39 +15,44 @@ local records = {}
 
 local NEVER = math.huge -- an offset that no record reaches
 
---- What the job knows of the partition that some records come from.
+--- What the job knows of the partition that some records come from. Each offset is the first of
+--- those that the field's description applies to.
 ---@class sediment.view.origin
 ---@field view? sediment.view
 ---@field input? sediment.view.input
----@field foreign_from number the records from this offset on may be outside writes to the view
----@field changes_from number those from here on are changes of the input
----@field visits_from number those from here on may have been written by the view's rebuild
----@field compares_values boolean a record that repeats its row's value is no change (invariant 1)
+---@field first_outside_offset number the job does not know that it has written these to the view
+---@field first_change_offset number no commit has passed these to the input's readers yet
+---@field first_visit_offset number the view's rebuild may have written these
+---@field compares_values boolean a record that repeats its row's value is no change
 
 ---@return sediment.view.origin
 local function describe_origin(job, topic, p)
   local view, input = job.by_name[topic], job.inputs[topic]
+  -- A needless change usually does no harm. But during an edit it could fail, and remove a result
+  -- that a visit would keep (invariant 1). The job writes no repeated value to its own views.
+  local is_in_edit = job.edit ~= nil and job.is_building
   local origin = {
     view = view,
     input = input,
-    foreign_from = NEVER,
-    changes_from = NEVER,
-    visits_from = NEVER,
-    compares_values = job.edit ~= nil and job.is_building and not view,
+    first_outside_offset = NEVER,
+    first_change_offset = NEVER,
+    first_visit_offset = NEVER,
+    compares_values = is_in_edit and not view,
   }
   if view then
-    origin.foreign_from = view.own_writes:first_unhandled(p)
-    origin.visits_from = view.ends_before_rebuild[p] or 0
+    origin.first_outside_offset = view.handled_output:first_unhandled(p)
+    origin.first_visit_offset = view.ends_before_rebuild[p] or 0
   end
-  if input then origin.changes_from = input.handled:first_unhandled(p) end
+  if input then origin.first_change_offset = input.handled:first_unhandled(p) end
   return origin
 end
 
+-- Computes the record's key again. That changes nothing if the record was the job's own after all.
 local function undo_outside_write(view, record)
-  view.own_writes:note(record.partition, record.offset)
-  view.job.must_flush_views = true
+  view.handled_output:note(record.partition, record.offset)
+  view.job.must_flush_views = true -- The record must be durable before a position passes it.
   local is_left_to_pass = view.state.ignores_changes or passes.is_before_full_pass(view)
-  if record.key and not is_left_to_pass then strays.restore_key(view, record.key) end
+  if record.key and not is_left_to_pass then strays.reconcile_key(view, record.key) end
 end
 
 local function apply_change(job, origin, record)
@@ -60,7 +66,7 @@ local function apply_change(job, origin, record)
     input = input,
     key = record.key,
     cause = verdict == "unknown" and "tentative change" or "change",
-    may_be_visit = record.offset >= origin.visits_from,
+    may_be_visit = record.offset >= origin.first_visit_offset,
   })
 end
 
@@ -76,15 +82,16 @@ function records.handle(job, buffer, first, last, topic, p)
   budget.make_room(job)
   local origin, last_offset = describe_origin(job, topic, p), buffer:offset(last)
   local view = origin.view
-  if view and errors.must(view.own_writes.topic:latest(p)) > last_offset + 1 then
-    job.is_behind_views = true
+  if view and errors.must(view.handled_output.topic:latest(p)) > last_offset + 1 then
+    job.has_unread_view_records = true -- work.lua then takes no slice in this step.
   end
-  if last_offset < math.min(origin.foreign_from, origin.changes_from) then return last + 1 end
+  local first_needed_offset = math.min(origin.first_outside_offset, origin.first_change_offset)
+  if last_offset < first_needed_offset then return last + 1 end
 
   for i = first, last do
     local record = buffer:record(i, topic, p)
-    if record.offset >= origin.foreign_from then undo_outside_write(view, record) end
-    if record.offset >= origin.changes_from then apply_change(job, origin, record) end
+    if record.offset >= origin.first_outside_offset then undo_outside_write(view, record) end
+    if record.offset >= origin.first_change_offset then apply_change(job, origin, record) end
     if budget.must_pause(job) then return i + 1 end
   end
   return last + 1

@@ -1,8 +1,8 @@
 -- Checks that a repair would not empty a view.
 --
 -- A repair, which `--from earliest` asks for, accepts failing rows and removes their results. But a
--- script that needs its host, such as one that calls `ngx`, fails on every row in the command. So
--- the job first tries the rows, without writing, until one of them has a result.
+-- script that calls `ngx`, for example, fails on every row when `sediment run` runs it. So the job
+-- first tries the rows, without writing, until one of them has a result.
 local budget = require "sediment.job.view.budget"
 local errors = require "sediment.base.errors"
 local failures = require "sediment.job.view.failures"
@@ -26,7 +26,7 @@ local WOULD_EMPTY = "%s\n  in view %s\n  no row has a result, so this start woul
 -- Tries `reduce` on each group of the last call. Returns "result" if the view would have one.
 local function try_groups(view, trial, facts)
   for key in pairs(memo.result_keys(facts)) do
-    if not view.reduce then return "result" end
+    if not view.reduce then return "result" end -- Any group is one then.
     local _, _, values = view.ledger:results(memo.members(key))
     local failure = trial.group_failures[key] or group_value.try_reduce(view, key, values)
     if not failure then return "result" end
@@ -39,8 +39,8 @@ end
 ---@return "result"|"none"
 local function try_row(view, trial, id)
   view.call:run(id, view.from:read(id))
-  local facts, has_entry = view.ledger:results()
-  if has_entry or try_groups(view, trial, facts) == "result" then return "result" end
+  local facts, has_own_key = view.ledger:results()
+  if has_own_key or try_groups(view, trial, facts) == "result" then return "result" end
 
   local failure = view.call.failure
   if failure then
@@ -54,11 +54,11 @@ local function try_row(view, trial, id)
 end
 
 -- Returns a failure if the view would be empty because of failures, and otherwise nil.
-local function find_total_failure(view, trial)
+local function find_failure_that_empties(view, trial)
   for id in view.from.kv:range { after = trial.after } do
     if try_row(view, trial, id) == "result" then return nil end
     trial.after = id
-    budget.restart_if_late(view.job)
+    budget.end_run_if_late(view.job)
   end
   -- No row has a result. A failure that the memo does not list may be the reason for that.
   if trial.new_failure then return trial.new_failure end
@@ -78,7 +78,7 @@ local function has_rows_to_lose(view)
 end
 
 -- Whether a view has the results of the present script.
-local function has_present_results(view)
+local function has_results_of_this_script(view)
   local was_built = view.memo:get(memo.VERSION) ~= nil
   if not was_built or versions.has_new_script(view.job) then return false end
   if not view.phases then return true end
@@ -87,9 +87,9 @@ local function has_present_results(view)
 end
 
 -- The script is at fault for a view's failures only if it has also computed that view's inputs.
-local function has_current_upstream(view)
+local function is_upstream_of_this_script(view)
   for _, upstream in ipairs(view.upstream) do
-    if not has_present_results(upstream) then return false end
+    if not has_results_of_this_script(upstream) then return false end
   end
   return true
 end
@@ -108,15 +108,15 @@ end
 --- their results if they still fail on the new rows.
 ---@param job sediment.view.job
 ---@return table<sediment.view, boolean>
-function repair.check(job)
+function repair.find_repairable_views(job)
   local options, repairable = job.run.options, {}
   -- The options are passed from run to run, so a long trial resumes. Views are opened anew in each
-  -- run, so it is stored by the view's place in the plan.
+  -- run, so each trial is stored by its view's place in the plan.
   options.trials = options.trials or {}
   for i, view in ipairs(job.views) do
     options.trials[i] = options.trials[i] or { group_failures = {}, has_success = false }
-    local failure = has_rows_to_lose(view) and find_total_failure(view, options.trials[i])
-    if failure and has_current_upstream(view) then
+    local failure = has_rows_to_lose(view) and find_failure_that_empties(view, options.trials[i])
+    if failure and is_upstream_of_this_script(view) then
       job.run.has_lasting_failure = true
       errors.fail("script", WOULD_EMPTY, failure, view.name)
     end

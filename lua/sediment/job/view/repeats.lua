@@ -7,7 +7,7 @@ local errors = require "sediment.base.errors"
 local repeats = {}
 
 local RECENT_KEYS_MAX = 100000
-local VERSIONS_MAX = 100
+local AGE_MAX = 100 -- how many of a key's earlier values are compared
 
 -- ---- repeated keys ----
 
@@ -19,7 +19,8 @@ local VERSIONS_MAX = 100
 ---@field keys table<string, true>
 ---@field count integer
 
-local function applies_to(recent, record)
+-- `note_read` begins a new set of keys if the present one is full, or does not cover the record.
+local function is_usable_for(recent, record)
   if not recent or recent.count >= RECENT_KEYS_MAX then return false end
   return recent.partition == record.partition and record.offset < recent.log_end
 end
@@ -30,14 +31,14 @@ end
 ---@return boolean
 function repeats.has_read_row(input, record)
   local recent = input.recent_keys
-  return applies_to(recent, record) and assert(recent).keys[record.key] == true
+  return is_usable_for(recent, record) and assert(recent).keys[record.key] == true
 end
 
 --- Call it just before the job reads the record's row.
 ---@param input sediment.view.input
 ---@param record table
 function repeats.note_read(input, record)
-  if not applies_to(input.recent_keys, record) then
+  if not is_usable_for(input.recent_keys, record) then
     local log_end = errors.must(input.topic:latest(record.partition))
     input.recent_keys = { partition = record.partition, log_end = log_end, keys = {}, count = 0 }
   end
@@ -50,7 +51,8 @@ end
 
 ---@alias sediment.view.verdict "changed"|"same"|"unknown"
 
--- Each process writes the members of a JSON object in its own order, so those are sorted first.
+-- Each process writes the members of a JSON object in its own order. `job.encode` sorts them, so
+-- equal objects have the same text once they are encoded again.
 local function is_same_value(job, input, text, other)
   if text == other then return true end
   local is_json = input.decode == job.decode
@@ -61,19 +63,37 @@ local function is_same_value(job, input, text, other)
   return ok and is_same
 end
 
--- The table's file has a key's recent versions. This goes back from the newest one to the one that
--- precedes the record, and compares each with the current text.
-local function compare_versions(job, input, record, text, pin)
-  for age = 0, VERSIONS_MAX do
-    local version, offset, partition, _, _, _, deadline = pin:find(record.key, age)
-    local is_unreadable = version == false
-    local is_elsewhere = partition and partition ~= record.partition
-    if is_unreadable or is_elsewhere then return "unknown" end
-    if not is_same_value(job, input, text, version) then return "changed" end
-    -- An earlier read may have found this version expired. The job has then seen the row as
-    -- missing, although the file has only equal versions.
-    if deadline then input.may_differ_from_file = true end
-    if offset < record.offset then return input.may_differ_from_file and "unknown" or "same" end
+--- One of the recent values of a key, which a table's file keeps besides the current one.
+---@class sediment.view.past_value
+---@field text? string nil if the key had no value
+---@field offset integer of its record
+---@field has_deadline boolean
+
+-- Returns the value that the record's key had `age` writes ago. Returns nil if the file no longer
+-- has that, or if it was in another partition, whose offsets cannot be compared.
+---@return sediment.view.past_value?
+local function find_past_value(pin, record, age)
+  local text, offset, partition, _, _, _, deadline = pin:find(record.key, age)
+  local is_unreadable = text == false
+  local is_elsewhere = partition and partition ~= record.partition
+  if is_unreadable or is_elsewhere then return nil end
+  return { text = text, offset = offset, has_deadline = deadline and true or false }
+end
+
+-- Goes back from the key's newest value to the one before the record, and compares each with
+-- `text`.
+local function compare_past_values(job, input, record, text, pin)
+  for age = 0, AGE_MAX do
+    local past = find_past_value(pin, record, age)
+    if not past then return "unknown" end
+    if not is_same_value(job, input, text, past.text) then return "changed" end
+
+    -- The job may have found this value expired, and so have seen the row as missing. Equal values
+    -- in this input's file then prove nothing, for the rest of the run.
+    if past.has_deadline then input.may_differ_from_file = true end
+
+    local precedes_record = past.offset < record.offset
+    if precedes_record then return input.may_differ_from_file and "unknown" or "same" end
   end
   return "unknown"
 end
@@ -85,10 +105,10 @@ end
 ---@return sediment.view.verdict
 function repeats.compare_value(job, input, record)
   local text = record.value and input:read(record.key)
-  if not text then return "changed" end
+  if not text then return "changed" end -- A deletion always counts.
   local pin = input:uses_file() and input.kv.map:pin()
   if not pin then return "unknown" end
-  local verdict = compare_versions(job, input, record, text, pin)
+  local verdict = compare_past_values(job, input, record, text, pin)
   pin:close()
   return verdict
 end

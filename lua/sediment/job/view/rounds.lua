@@ -10,8 +10,8 @@
 ---@field has_reached fun(goal: sediment.job.offsets): boolean
 ---@field commit function
 ---@field status fun(): sediment.view.status? of the last commit; nil during a rebuild
----@field trusts_cut? boolean one consistent commit is enough, since it has brought all views up
---- to date; the job may still have its own writes to read
+---@field ends_at_consistent_commit? boolean one such commit is enough, since it has brought all
+--- views up to date; the job may still have its own writes to read
 
 ---@class sediment.view.rounds
 ---@field observer sediment.view.observer
@@ -44,7 +44,8 @@ local function advance_round(self)
   if not status then return nil end
   self.serial = self.serial or status.serial
 
-  local has_unfinished_scan = status.pending and status.pending <= self.serial
+  local oldest_scan_serial = status.pending
+  local has_unfinished_scan = oldest_scan_serial and oldest_scan_serial <= self.serial
   if has_unfinished_scan then return nil end
   return status
 end
@@ -55,7 +56,7 @@ function Rounds:advance()
   while self.left > 0 do
     local status = advance_round(self)
     if not status then return "pending" end
-    if status.consistent and self.observer.trusts_cut then return "done" end
+    if status.consistent and self.observer.ends_at_consistent_commit then return "done" end
     self.left = self.left - 1
     self.goal, self.serial = nil, nil
   end

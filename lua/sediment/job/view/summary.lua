@@ -20,7 +20,7 @@ local MIXED_TYPES = 'part %d has had numbers and numbers as text, but 7 and "7" 
 ---@field added integer keys of the view
 ---@field changed integer
 ---@field removed integer
----@field shapes? integer the lengths and types of the emitted keys, as bits; see job/FORMAT.md
+---@field shapes? integer a bit for each length of the emitted keys, and each type of their parts
 ---@field warnings table<string, true> those that were given
 
 -- ---- beginning ----
@@ -35,7 +35,8 @@ end
 
 local function reset(view)
   view.summary = {
-    code = view.job.plan.code, is_open = false, added = 0, changed = 0, removed = 0, warnings = {},
+    code = view.job.plan.digest, is_open = false,
+    added = 0, changed = 0, removed = 0, warnings = {},
   }
   summary.begin_pass(view)
 end
@@ -50,7 +51,7 @@ end
 ---@param view sediment.view
 function summary.load(view)
   local _, saved = pcall(view.job.decode, view.memo:get(memo.SUMMARY))
-  local is_of_this_script = type(saved) == "table" and saved.code == view.job.plan.code
+  local is_of_this_script = type(saved) == "table" and saved.code == view.job.plan.digest
   if is_of_this_script then view.summary = saved else reset(view) end
   if not view.phases then view.summary.is_open = nil end
 end
@@ -59,7 +60,7 @@ end
 
 ---@param view sediment.view
 function summary.begin_counting(view)
-  view.call.joins = view.summary.joins
+  view.call.lookup_counts = view.summary.joins
   -- The ledger counts since it was last asked. What it has now is from changes, and is dropped.
   view.ledger:counts()
 end
@@ -72,7 +73,7 @@ function summary.end_counting(view, row_count)
   counts.rows = counts.rows + row_count
   counts.idle = counts.idle + idle
   counts.skipped = counts.skipped + skipped
-  view.call.joins = nil
+  view.call.lookup_counts = nil
 end
 
 -- ---- reporting ----
@@ -98,8 +99,8 @@ function summary.line(name, counts)
   return LINE:format(name, counts.rows, text, counts.added, counts.changed, counts.removed)
 end
 
--- These warnings are logged, but must not keep an alert firing. So they have the code of a row's
--- failure: store:job removes such warnings from its statistics whenever no row is failing.
+-- These warnings have the code `failing_row`, because store:job clears those from its statistics
+-- when no row fails. With any other code, they would keep an alert firing.
 local function warn_once(view, text)
   local message, given = ("view %s: %s"):format(view.name, text), view.summary.warnings
   if not given[message] then view.job.run.notify(message, "warning", "failing_row") end

@@ -42,7 +42,7 @@ end
 -- A missing input is a transient failure, so a job that follows its topics waits for it.
 local function check_existing_topics(script, options)
   local missing_input
-  for _, name in ipairs(script.reads) do
+  for _, name in ipairs(script.reads) do -- It has the inputs and the views.
     local is_view = script.views[name] ~= nil
     if is_view then check_memo(options, name .. memo.SUFFIX) end
     local topic = find_topic(options, name)
@@ -94,11 +94,12 @@ function topics.prepare(script, options, host)
   if from ~= "committed" and from ~= "earliest" then errors.fail("usage", ONLY_EARLIEST) end
   check_existing_topics(script, options)
   create_views(script, options.store)
-  local has_event_loop = host.pace ~= nil
+  local has_event_loop = host.pace ~= nil -- Such a host is a server, and runs maintenance itself.
   if not has_event_loop then sweep_before_start(script, options, host) end
 end
 
---- Takes a lock for each view, which keeps other jobs from it until the job ends.
+--- Takes a lock for each view, which keeps other jobs from it until the job ends. It opens a
+--- checkpoint only for that lock. The zero byte keeps its name apart from those of consumer groups.
 ---@param run sediment.job.run
 function topics.lock_views(run)
   local options = run.options

@@ -1,9 +1,9 @@
 -- The totals of the groups of `sum` and `collect`.
 --
--- A total is a count of amounts, and their sum as high * 2^32 + low. A sum beyond 2^53 fails its
--- group, but these two parts stay exact, so the group recovers if the sum falls again. For
--- `collect`, each amount is the size of a value. A sum with decimals or names also has a total for
--- each of its terms, which group_value.lua combines.
+-- A total is three integers: `count`, `high` and `low`. The sum of its amounts is
+-- high * 2^32 + low. A sum beyond 2^53 fails its group, but the two parts stay exact, so the group
+-- recovers if the sum falls again. For `collect`, each amount is the size of a value. A sum with
+-- decimals or names also has a total for each of its terms, which sum_value.lua combines.
 --
 -- The memo has the committed totals. The ledger has what has been added since, until `totals.save`.
 local failures = require "sediment.job.view.failures"
@@ -15,25 +15,41 @@ totals.BASE = 4294967296
 
 local BASE = totals.BASE
 
---- Returns a current total.
----@param view sediment.view
----@param memo_key string begins with memo.GROUP or memo.TERM
----@return integer count
----@return integer high
----@return integer low
-function totals.read(view, memo_key)
+-- Longer numbers than these are corrupt, and could overflow in an addition.
+local COUNT_DIGITS_MAX, HIGH_DIGITS_MAX, LOW_DIGITS_MAX = 15, 18, 10
+
+---@class sediment.view.total
+---@field count integer
+---@field high number
+---@field low number from 0 to BASE - 1
+
+local function parse(text)
+  local count, high, low = text:match "^(%d+) (%-?%d+) (%d+)$"
+  local is_valid = count
+    and #count <= COUNT_DIGITS_MAX and #high <= HIGH_DIGITS_MAX and #low <= LOW_DIGITS_MAX
+  if not is_valid then memo.fail() end
+  return tonumber(count), tonumber(high), tonumber(low)
+end
+
+-- Returns the count, high and low of a current total.
+local function read_parts(view, memo_key)
   local text = view.memo:get(memo_key)
   local count, high, low = view.ledger:pending(memo_key)
   if not text then return count, high, low end
 
-  local saved_count, saved_high, saved_low = text:match "^(%d+) (%-?%d+) (%d+)$"
-  local is_valid = saved_count and #saved_count <= 15 and #saved_high <= 18 and #saved_low <= 10
-  if not is_valid then memo.fail() end
-  count = count + tonumber(saved_count)
-  high = high + tonumber(saved_high)
-  low = low + tonumber(saved_low)
+  local saved_count, saved_high, saved_low = parse(text)
+  count, high, low = count + saved_count, high + saved_high, low + saved_low
   if low >= BASE then return count, high + 1, low - BASE end
   return count, high, low
+end
+
+--- Returns a current total.
+---@param view sediment.view
+---@param memo_key string begins with memo.GROUP or memo.TERM
+---@return sediment.view.total
+function totals.read(view, memo_key)
+  local count, high, low = read_parts(view, memo_key)
+  return { count = count, high = high, low = low }
 end
 
 --- Whether some row is in the group.
@@ -41,16 +57,17 @@ end
 ---@param key string
 ---@return boolean
 function totals.has_group(view, key)
-  local count = totals.read(view, memo.GROUP .. key)
+  local count = read_parts(view, memo.GROUP .. key)
   return count > 0
 end
 
 -- Writes a current total to the memo, and clears the ledger's part of it. Returns its count.
 local function save_total(view, memo_key)
-  local count, high, low = totals.read(view, memo_key)
+  local count, high, low = read_parts(view, memo_key)
   view.ledger:clear_pending(memo_key)
   local text = count > 0 and ("%d %d %d"):format(count, high, low) or nil
-  -- The terms of one group are read as a range, whose prefix ends with the key's last slash.
+  -- The key of a term is TERM, its group, a slash, and a suffix such as "2net". The terms of a
+  -- group are read as the range with the prefix up to that slash.
   local terms_prefix = memo.has_prefix(memo_key, memo.TERM) and memo_key:match "^.*/"
   if terms_prefix then
     view.memo:set_in_range(terms_prefix, memo_key:sub(#terms_prefix + 1), text)
@@ -71,7 +88,8 @@ function totals.save(view)
   for _, memo_key, is_due in changed_totals(view.ledger) do
     local count = save_total(view, memo_key)
     local group = memo.has_prefix(memo_key, memo.GROUP) and memo_key:sub(#memo.GROUP + 1)
-    if group and count <= 0 then failures.set(view, failures.of_group(group), nil) end
+    local is_empty_group = group and count <= 0
+    if is_empty_group then failures.clear(view, failures.of_group(group)) end
     if group and is_due and not view.state.has_partial_totals then
       table.insert(view.due_groups, group)
     end

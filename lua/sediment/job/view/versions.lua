@@ -4,7 +4,7 @@
 --   COMPLETE  the kind, the script and `from` with which the last rebuild *ended*
 --   MODULES   the full digest of that script, if it has modules
 --
--- A script's digest, its `code`, has two parts: a digest of its text, and a digest of the modules
+-- A script's digest has two parts: a digest of its text, and a digest of the modules
 -- that it requires. Release 0.7.0 computes only the first part, and would mistake a longer digest
 -- for an edit. So once a rebuild has ended, VERSION and COMPLETE have only the first part, and
 -- MODULES has both.
@@ -20,42 +20,50 @@ versions.NEW_LOGS = "a topic was recreated, or records were deleted from it"
 local OTHER_GROUP = "group %s last built view '%s'; only one job should have it"
 
 ---@class sediment.view.version
----@field code string the script's digest, with its modules if they are known
+---@field digest string the script's, with its modules if they are known
 ---@field logs string a digest of the ids and log starts of all topics
----@field group string the consumer group
+---@field consumer_group string
 
 ---@class sediment.view.build
 ---@field kind string
----@field code string as in a version
----@field saved_code string as COMPLETE has it
+---@field digest string as in a version
+---@field saved_digest string as COMPLETE has it
 ---@field from string
 
 -- ---- reading ----
 
 -- Extends a saved digest by its second part. MODULES may be left from another script, if 0.7.0 has
 -- rebuilt the view since, so it counts only if it begins with this digest.
-local function add_modules(view_memo, code)
-  local full_code = view_memo:get(memo.MODULES) or ""
-  if memo.has_prefix(full_code, code) then return full_code end
-  return code
+local function add_modules(view_memo, digest)
+  local full_digest = view_memo:get(memo.MODULES) or ""
+  if memo.has_prefix(full_digest, digest) then return full_digest end
+  return digest
 end
 
 --- Returns the version with which the last rebuild began.
 ---@param view_memo table a buffer or a kv
 ---@return sediment.view.version?
 function versions.read(view_memo)
-  local code, logs, group = (view_memo:get(memo.VERSION) or ""):match "^(%S+) (%S+) (.*)$"
-  if not code then return nil end
-  return { code = add_modules(view_memo, code), logs = logs, group = group }
+  local digest, logs, group = (view_memo:get(memo.VERSION) or ""):match "^(%S+) (%S+) (.*)$"
+  if not digest then return nil end
+  return { digest = add_modules(view_memo, digest), logs = logs, consumer_group = group }
 end
 
 --- Returns the last rebuild that has ended.
 ---@param view sediment.view
 ---@return sediment.view.build?
 function versions.read_last_build(view)
-  local kind, code, from = (view.memo:get(memo.COMPLETE) or ""):match "(%l+) (%S+) ?(.*)"
+  local kind, digest, from = (view.memo:get(memo.COMPLETE) or ""):match "(%l+) (%S+) ?(.*)"
   if not kind then return nil end
-  return { kind = kind, code = add_modules(view.memo, code), saved_code = code, from = from }
+  local full_digest = add_modules(view.memo, digest)
+  return { kind = kind, digest = full_digest, saved_digest = digest, from = from }
+end
+
+--- Returns the `from` with which the last rebuild has ended.
+---@param view_memo table a buffer or a kv
+---@return string?
+function versions.read_last_input(view_memo)
+  return (view_memo:get(memo.COMPLETE) or ""):match "%S+ %S+ (.*)"
 end
 
 local function digest_of_logs(job)
@@ -66,13 +74,13 @@ local function digest_of_logs(job)
   return core.digest("", parts)
 end
 
---- Whether another script has begun the last rebuild of some view.
+--- Whether the script differs from the one with which the last rebuild of some view began.
 ---@param job sediment.view.job
 ---@return boolean
 function versions.has_new_script(job)
   for _, view in ipairs(job.views) do
     local version = versions.read(view.memo)
-    if version and version.code ~= job.plan.code then return true end
+    if version and version.digest ~= job.plan.digest then return true end
   end
   return false
 end
@@ -83,18 +91,19 @@ end
 function versions.find_rebuild_reason(view)
   local job, version = view.job, versions.read(view.memo)
   if not version then return ("view '%s' has not been built"):format(view.name) end
-  if version.group ~= job.run.options.group then return "another group has built the views" end
-  if version.code ~= job.plan.code then return "the script has changed" end
+  local is_other_group = version.consumer_group ~= job.run.options.group
+  if is_other_group then return "another group has built the views" end
+  if version.digest ~= job.plan.digest then return "the script has changed" end
   if version.logs ~= digest_of_logs(job) then return versions.NEW_LOGS end
-  if not job.plan.is_known then return "a script without a file or a schema may have changed" end
-  return nil
+  if job.plan.can_detect_edits then return nil end
+  return "a script without a file or a schema may have changed"
 end
 
 ---@param view sediment.view
 function versions.warn_of_other_group(view)
   local run, version = view.job.run, versions.read(view.memo)
-  if not version or version.group == run.options.group then return end
-  run.notify(OTHER_GROUP:format(check.shown(version.group), view.name), "warning")
+  if not version or version.consumer_group == run.options.group then return end
+  run.notify(OTHER_GROUP:format(check.shown(version.consumer_group), view.name), "warning")
 end
 
 -- ---- writing ----
@@ -103,27 +112,29 @@ end
 ---@param view sediment.view
 function versions.save(view)
   local job = view.job
-  local fields = { job.plan.code, digest_of_logs(job), job.run.options.group }
+  local fields = { job.plan.digest, digest_of_logs(job), job.run.options.group }
   view.memo:set(memo.VERSION, table.concat(fields, " "))
 end
 
 ---@param view sediment.view
----@param build { kind: string, code: string, from: string }
+---@param build { kind: string, digest: string, from: string }
 function versions.save_last_build(view, build)
-  view.memo:set(memo.COMPLETE, build.kind .. " " .. build.code .. " " .. build.from)
+  view.memo:set(memo.COMPLETE, build.kind .. " " .. build.digest .. " " .. build.from)
 end
 
 --- Call it when the rebuilds of all views have ended.
 ---@param view sediment.view
 function versions.complete(view)
   local plan = view.job.plan
-  versions.save_last_build(view, { kind = view.kind, code = plan.text_code, from = view.from.name })
+  local build = { kind = view.kind, digest = plan.text_digest, from = view.from.name }
+  versions.save_last_build(view, build)
   local has_or_had_modules = plan.modules or view.memo:get(memo.MODULES)
   if not has_or_had_modules then return end
 
-  view.memo:set(memo.MODULES, plan.modules and plan.code)
+  view.memo:set(memo.MODULES, plan.modules and plan.digest)
+  -- The digest in VERSION is shortened too, for release 0.7.0.
   local version = view.memo:get(memo.VERSION)
-  local without_modules = version and version:gsub("^%S+", plan.text_code)
+  local without_modules = version and version:gsub("^%S+", plan.text_digest)
   view.memo:set(memo.VERSION, without_modules)
 end
 

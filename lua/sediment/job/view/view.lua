@@ -12,59 +12,65 @@ local states = require "sediment.job.view.states"
 local totals = require "sediment.job.view.totals"
 local tuple = require "sediment.format.tuple"
 
-local BYTES_MAX = 12 * 1024 * 1024 -- A commit has room for this much, besides its usual writes.
+-- A commit has room for one value of this size, besides its usual writes.
+local VALUE_BYTES_MAX = 12 * 1024 * 1024
 
 ---@class sediment.view
 ---@field job sediment.view.job
+---
+--- What the script declares:
 ---@field name string
 ---@field kind "map"|"index"|"sum"|"collect"
 ---@field has_groups boolean its kind is `sum` or `collect`
 ---@field f function the script's `map`, `index`, `sum` or `collect`
 ---@field reduce? function
 ---@field decimals integer
----@field from sediment.view.input has its rows
----@field with table<string, sediment.view.input> those in which its function may look keys up
+---@field from sediment.view.input the function is called for each row of this input
+---@field with table<string, sediment.view.input> the function may look keys up in these inputs
 ---@field upstream sediment.view[] its inputs that are views of the same job
 ---
 --- Its tables, and how they are written:
----@field out sediment.view.buffer the view itself
+---@field out sediment.view.buffer the table that users read
 ---@field memo sediment.view.buffer
----@field most_bytes integer of a row's results, or of a group's value
----@field ledger any see ledger.lua
----@field closures table<string, function> of the ledger
----@field call sediment.view.call
----@field own_writes sediment.view.handled_records in its topic
----@field scans table<string, sediment.view.scan> by prefix
----@field due_groups string[] those that the next commit publishes
----@field group_causes table<string, sediment.view.cause> during a rebuild: the groups that a change
---- has reached since the last commit
----@field failure_count integer of its rows and groups
----@field blamed_count integer of those failures
----@field extensions sediment.view.extensions as the memo has it
----@field has_used_extension boolean in this run
----@field summary sediment.view.summary
----@field is_ready boolean see readiness.lua
+---@field value_bytes_max integer the limit for one row's results, or for one group's value
+---@field ledger any collects the results of a call; see ledger.lua
+---@field closures table<string, function> the ledger's functions that run for each row
+---@field call sediment.view.call calls the function, and describes the last call
+---@field handled_output sediment.view.handled_records the records in the view's topic that need no
+--- check for outside writes
+---@field scans table<string, sediment.view.scan> by the prefix of the list that each one scans
+---@field due_groups string[] the groups that the next commit publishes
+---@field group_causes table<string, sediment.view.cause> during a rebuild: why each of the groups
+--- that changes have reached is due
+---@field failure_count integer how many of its rows and groups fail
+---@field blamed_count integer how many of those failures are blamed on the edit
+---@field extensions sediment.view.extensions whether the memo is marked as having extensions
+---@field has_used_extension boolean the function has used one in this run
+---@field summary sediment.view.summary the counts of its last build
+---@field is_ready boolean what `table:ready()` returns
 ---@field has_idle_change boolean a change of a row, or `reduce`, has been idle in this run
 ---
 --- Its rebuild:
 ---@field state sediment.view.state
----@field phases? string see passes.lua; nil if the view is current
----@field after? string the last suffix that the current phase has visited; nil before it begins
----@field rows_done integer visited by the current phase
----@field uncounted_up_to? string an earlier run has visited the rows up to this one
+---@field phases? string the phases that are left, as in "groups strays"; nil if it is current
+---@field has_begun_phase boolean the first of those has begun
+---@field resume_after? string the last key that this phase has visited, without its prefix
+---@field rows_done integer how many rows this phase has visited, for reports of its progress
+---@field uncounted_up_to? string an earlier run has visited the rows up to this one, so they are
+--- not in `rows_done` yet
 ---@field has_visited_rows boolean the job has completed a phase `rows` since it started
----@field has_unbuilt_reader boolean a view that is not current reads it, even indirectly
+---@field has_unfinished_reader boolean a view that is not current reads it, even indirectly
 ---@field awaited_ends? sediment.job.offsets the rebuild continues once the job has read to there
 ---@field ends_before_rebuild table<integer, integer> the view's records before these offsets were
 --- written by changes, not by the visits of the present rebuild
 ---@field is_blank boolean see blank.lua
----@field has_many_groups boolean too many for it to stay blank
+---@field has_large_totals boolean its totals take too much memory for it to stay blank
 ---@field memo_sort? table the progress of blank.sort_memo
 ---
---- From edit.lua:
+--- What edit.lua has found:
 ---@field last_build? sediment.view.build nil if the view has never been complete
 ---@field may_have_map_values boolean it is a map, or has been one since its last build
----@field edit? sediment.view.edit while it is rebuilt for an edit, so visits can keep old results
+---@field edit? sediment.view.edit the job's edit, while this view's visits protect its old results
 local View = {}
 View.__index = View
 
@@ -76,14 +82,16 @@ local function connect_inputs(self, declared)
   for _, name in ipairs(declaration.inputs(declared)) do
     if job.by_name[name] then table.insert(self.upstream, job.by_name[name]) end
     local readers = job.inputs[name].readers
-    local is_named_twice = readers[#readers] == self
-    if not is_named_twice then table.insert(readers, self) end
+    local is_in_from_and_with = readers[#readers] == self
+    if not is_in_from_and_with then table.insert(readers, self) end
   end
 end
 
 local function open_call(self)
   local safe_bytes = math.min(self.out.target.safe_bytes, self.memo.target.safe_bytes)
-  self.most_bytes = math.floor(math.min(safe_bytes, BYTES_MAX))
+  self.value_bytes_max = math.floor(math.min(safe_bytes, VALUE_BYTES_MAX))
+  -- The script's function gets this table as its parameter `view`. The ledger checks that `emit` is
+  -- called on it, and the call gives it its methods.
   local argument = {}
   self.ledger, self.closures = ledger.open(self, argument)
   self.call = Call.new(self, argument)
@@ -93,8 +101,9 @@ local function load_memo(self)
   self.extensions = extensions.load(self)
   self.scans = scans.load(self)
   self.phases = self.memo:get(memo.PHASES)
-  self.after = self.memo:get(memo.AFTER)
-  self.uncounted_up_to = self.after
+  self.resume_after = self.memo:get(memo.AFTER)
+  self.has_begun_phase = self.resume_after ~= nil
+  self.uncounted_up_to = self.resume_after
   self.failure_count, self.blamed_count = failures.count(self)
 end
 
@@ -127,7 +136,7 @@ function View.open(job, name, declared)
     has_visited_rows = false,
     ends_before_rebuild = {},
     is_blank = false,
-    has_many_groups = false,
+    has_large_totals = false,
   }, View)
   connect_inputs(self, declared)
   open_call(self)
@@ -135,7 +144,7 @@ function View.open(job, name, declared)
   return self
 end
 
--- ---- what it has of a row ----
+-- ---- reading ----
 
 ---@param id string
 ---@return string
@@ -146,17 +155,20 @@ function View:saved_facts(id) return self.memo:get(memo.ROW .. id) or "" end
 ---@return boolean
 function View:has_map_value(id) return self.may_have_map_values and self.out:get(id) ~= nil end
 
+local function is_entry_of_some_row(self, key)
+  -- The ledger's check is faster, but only its "yes" is certain.
+  if self.ledger:has_entry(self.memo.kv.source, key) then return true end
+  local id = tuple.last(key) -- An index appends the row's id to each key.
+  return memo.result_keys(self:saved_facts(id))[key] == true
+end
+
 --- Whether a row or a group accounts for a key of the view.
 ---@param key string
 ---@return boolean
 function View:accounts_for(key)
   if self.has_groups then return totals.has_group(self, key) end
   if self.kind == "map" then return self.from:read(key) ~= nil end
-  -- The ledger's check is a fast path. It cannot read a memo without a current file, nor decode a
-  -- row's key that has escapes, so Lua checks again if it finds nothing.
-  if self.ledger:has_entry(self.memo.kv.source, key) then return true end
-  local id = tuple.last(key)
-  return memo.result_keys(self:saved_facts(id))[key] == true
+  return is_entry_of_some_row(self, key)
 end
 
 --- Whether an input of `with` has a row for a key that the function has looked up.
@@ -167,12 +179,14 @@ function View:has_joined_row(input_name, key)
   local input = self.with[input_name]
   if input:read(key) then return true end
   local is_tuple = key:byte(-1) == 0 -- Each part of a tuple ends with a zero byte.
-  local may_be_leading_parts = is_tuple and self.extensions ~= "none"
-  return may_be_leading_parts and edges.read(input, key, "first") ~= nil
+  local may_use_first_or_last = self.extensions ~= "none"
+  return is_tuple and may_use_first_or_last and edges.read(input, key, "first") ~= nil
 end
 
---- Adds a row to a list of the memo, and that list to the row's facts. The next replacement of the
---- row's results then removes it from the list, in any release.
+-- ---- writing ----
+
+--- Adds a row to a list of the memo, unless it is in that list. The row's facts then name the list,
+--- so the next replacement of its results removes it from there.
 ---@param prefix string
 ---@param id string
 ---@param value string
@@ -182,10 +196,11 @@ function View:add_to_list(prefix, id, value)
   self.memo:set_in_range(prefix, id, value)
 end
 
---- Saves keys that a visit has taken from a row. A published group, or a reader that is yet to be
---- rebuilt, still has them, so a later change of the row must reach them (invariant 4).
+--- Saves in the list FORMER the results that a visit has taken from a row. Users may still see
+--- their effect, in a published group or in a reader that is yet to be rebuilt. If the row is
+--- deleted meanwhile, the job finds there which keys to update (invariant 4).
 ---@param id string
----@param facts string
+---@param facts string of those results
 function View:add_former_facts(id, facts)
   local earlier_facts = self.memo:get(memo.FORMER .. id) or ""
   self.memo:set_in_range(memo.FORMER, id, earlier_facts .. facts)

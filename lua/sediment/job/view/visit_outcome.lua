@@ -1,8 +1,11 @@
--- Protects a view's rows from a mistaken edit. A visit has just computed new results for a row or a
--- group, and this file decides whether they replace the old ones (invariants 2 and 3).
+-- Protects a view's results from a mistaken edit. A visit has just computed new results, and this
+-- file decides whether they replace the old ones. It has two rules:
 --
--- The decision about blame comes first, and depends only on its argument. The functions of the
--- second part read the view. Only the third part writes.
+--  * A failure that would cost a result is blamed on the edit, and the old result stays
+--    (invariant 2).
+--  * A result is removed only in the final pass, and only if the edit has not failed (invariant 3).
+--
+-- Whenever an old result stays, another pass is requested, which decides again.
 local errors = require "sediment.base.errors"
 local failed_edit = require "sediment.job.view.failed_edit"
 local failures = require "sediment.job.view.failures"
@@ -18,10 +21,10 @@ local visit_outcome = {}
 
 --- The visit of a row or a group.
 ---@class sediment.view.visit
----@field name string as in failures.lua
----@field failure? string
----@field loses_result boolean the view has a result that the new results lack
----@field leaves_row_out? boolean the row loses a result, and would have no key in the view any more
+---@field failure_name string from failures.of_row or failures.of_group
+---@field failure? string the error, if the call has failed
+---@field loses_result boolean the new results lack one of the old ones
+---@field loses_all_results? boolean the row would also have no key in the view any more
 
 -- ---- deciding ----
 
@@ -44,17 +47,22 @@ end
 
 -- ---- reading ----
 
--- If the edit has renamed the view, its earlier failures are in the memo of its old name. That name
--- is not known, so this tries each old memo that fits. A memo fits if its view had the same input,
--- or if that input may have been renamed too.
+-- Whether a view of an earlier script, which had that input, may be this view under an old name.
+local function may_be_renamed_view(view, old_input)
+  if old_input == view.from.name then return true end
+  -- The input may be a view that the edit has renamed too. The job then no longer reads its name.
+  return view.call.reads_views and not view.job.inputs[old_input]
+end
+
+-- An old memo that cannot be read counts as having no failure.
+local function is_in_old_memo(old_memo, name)
+  return errors.catch(old_memo.get, old_memo, memo.FAILED .. name)
+end
+
+-- If the edit has renamed the view, its earlier failures are in the memo of its old name.
 local function has_failed_before(view, name)
   for old_memo, old_input in pairs(view.job.old_memos) do
-    local has_same_input = old_input == view.from.name
-    local may_have_renamed_input = view.call.reads_views and not view.job.inputs[old_input]
-    local may_be_same_view = has_same_input or may_have_renamed_input
-    if may_be_same_view and errors.catch(old_memo.get, old_memo, memo.FAILED .. name) then
-      return true
-    end
+    if may_be_renamed_view(view, old_input) and is_in_old_memo(old_memo, name) then return true end
   end
   return failures.is_bad_data(view, name)
 end
@@ -66,15 +74,15 @@ local function describe_failed_visit(view, visit)
   local is_old_view = view.last_build ~= nil
   return {
     loses_result = visit.loses_result,
-    is_still_blamed = is_old_view and failures.is_blamed(view, visit.name),
+    is_still_blamed = is_old_view and failures.is_blamed(view, visit.failure_name),
     is_in_replacement = is_in_replacement,
-    has_failed_before = is_in_replacement and has_failed_before(view, visit.name),
+    has_failed_before = is_in_replacement and has_failed_before(view, visit.failure_name),
   }
 end
 
--- A visit removes a result only in the last pass, and only if the edit has not failed.
-local function must_postpone_removal(view)
-  return passes.has_next_pass(view) or failed_edit.is_in_or_before(view)
+local function may_remove_results(view)
+  local is_final_pass = not passes.has_next_pass(view)
+  return is_final_pass and not failed_edit.is_in_view_or_earlier(view)
 end
 
 -- Returns a fact for each entry or group that the row had before the call, and has no longer.
@@ -83,7 +91,7 @@ local function find_lost_facts(view, old_facts)
   if old_facts == new_facts or old_facts == "" then return "" end
   local lost, new_keys = {}, memo.result_keys(new_facts)
   for key in pairs(memo.result_keys(old_facts)) do
-    if not new_keys[key] then table.insert(lost, memo.result_fact(key)) end
+    if not new_keys[key] then table.insert(lost, memo.entry_fact(key)) end
   end
   return table.concat(lost)
 end
@@ -91,16 +99,18 @@ end
 ---@return sediment.view.visit
 local function describe_row_visit(view, lost_facts)
   local call = view.call
-  local visit = { name = failures.of_row(call.id), failure = call.failure, loses_result = false }
+  local name = failures.of_row(call.id)
+  local visit = { failure_name = name, failure = call.failure, loses_result = false }
   -- A row may always move out of a group, so that does not count as a loss. Readers see only the
   -- groups, and each group is protected by its own visit.
   if view.has_groups and not call.failure then return visit end
 
-  local _, has_entry = view.ledger:results()
-  local has_new_map_value = view.kind == "map" and has_entry
-  local loses_map_value = not has_new_map_value and view:has_map_value(call.id)
+  -- The facts do not list the value of a map, so its loss needs a check of its own.
+  local _, has_own_key = view.ledger:results()
+  local gets_map_value = view.kind == "map" and has_own_key
+  local loses_map_value = not gets_map_value and view:has_map_value(call.id)
   visit.loses_result = lost_facts ~= "" or loses_map_value
-  visit.leaves_row_out = visit.loses_result and not has_entry
+  visit.loses_all_results = visit.loses_result and not has_own_key
   return visit
 end
 
@@ -111,32 +121,32 @@ local function keep_until_next_pass(view)
   return "keep"
 end
 
---- For a key that the view has, and that nothing accounts for. "replace" means removing it.
+--- Decides whether a result is removed now, which is "replace", or stays for the next pass.
 ---@param view sediment.view
 ---@return sediment.view.outcome
-function visit_outcome.handle_removal(view)
-  if view.edit and must_postpone_removal(view) then return keep_until_next_pass(view) end
+function visit_outcome.for_removal(view)
+  if view.edit and not may_remove_results(view) then return keep_until_next_pass(view) end
   return "replace"
 end
 
-local function handle_failure(view, visit)
+local function for_failed_visit(view, visit)
   if not is_blamed(describe_failed_visit(view, visit)) then
-    failures.set(view, visit.name, visit.failure)
+    failures.set_bad_data(view, visit.failure_name, visit.failure)
     return "replace"
   end
-  failures.blame(view, visit.name, visit.failure)
+  failures.blame(view, visit.failure_name, visit.failure)
   return keep_until_next_pass(view)
 end
 
---- For the visit of a row or a group in an edited view. It also lists or ends the failure.
+--- Decides the visit of a row or a group in an edited view, and lists or ends its failure.
 ---@param view sediment.view
 ---@param visit sediment.view.visit
 ---@return sediment.view.outcome
-function visit_outcome.handle(view, visit)
-  if visit.failure then return handle_failure(view, visit) end
-  -- This comes first, because ending the last blamed failure also ends the failure of the edit.
-  failures.set(view, visit.name, nil)
-  if visit.loses_result then return visit_outcome.handle_removal(view) end
+function visit_outcome.for_visit(view, visit)
+  if visit.failure then return for_failed_visit(view, visit) end
+  -- The row's earlier failure ends first. If it was the only blamed one, the edit no longer fails.
+  failures.clear(view, visit.failure_name)
+  if visit.loses_result then return visit_outcome.for_removal(view) end
   return "replace"
 end
 
@@ -148,25 +158,25 @@ local function save_lookups_of_failed_call(view)
   for prefix in pairs(memo.lists(new_facts)) do view:add_to_list(prefix, view.call.id, "") end
 end
 
-local function handle_edited_row(view, lost_facts)
+local function for_edited_row(view, lost_facts)
   local visit = describe_row_visit(view, lost_facts)
-  -- The edit may still fail on a later row, so this row must not be removed yet. Requesting another
-  -- pass ensures that, because only the last pass removes results.
-  if visit.leaves_row_out and not passes.has_tried_all_rows(view) then
+  -- The edit may still fail on a later row, so this row must not be removed yet. With another pass
+  -- requested, this one is not the final pass, and for_visit keeps the row.
+  if visit.loses_all_results and not passes.has_tried_all_rows(view) then
     passes.request_next_pass(view)
   end
-  local outcome = visit_outcome.handle(view, visit)
+  local outcome = visit_outcome.for_visit(view, visit)
   if outcome == "keep" and visit.failure then save_lookups_of_failed_call(view) end
   return outcome
 end
 
---- For the row of the last call, in any view that is being rebuilt.
+--- Decides the visit of the last call's row, in any view that is being rebuilt.
 ---@param view sediment.view
 ---@param old_facts string
 ---@return sediment.view.outcome
-function visit_outcome.handle_row(view, old_facts)
+function visit_outcome.for_row(view, old_facts)
   local lost_facts = find_lost_facts(view, old_facts)
-  if view.edit and handle_edited_row(view, lost_facts) == "keep" then return "keep" end
+  if view.edit and for_edited_row(view, lost_facts) == "keep" then return "keep" end
   if lost_facts ~= "" then view:add_former_facts(view.call.id, lost_facts) end
   return "replace"
 end

@@ -1,13 +1,10 @@
--- What a job with views does after the reads of each step. It takes one slice of the rebuild or of
--- a scan, polls the mirrors and the views of other jobs, and draws conclusions once the views have
--- caught up.
-local Rounds = require "sediment.job.view.rounds"
+-- What the job does in each step, after it has read records. It takes one slice of the rebuild or
+-- of a scan, schedules the next commit, and now and then polls for what no record announces.
 local budget = require "sediment.job.view.budget"
 local changes = require "sediment.job.view.changes"
 local commit = require "sediment.job.view.commit"
-local ends = require "sediment.job.input.ends"
+local conclusions = require "sediment.job.view.conclusions"
 local errors = require "sediment.base.errors"
-local failed_edit = require "sediment.job.view.failed_edit"
 local memo = require "sediment.job.view.memo"
 local rebuild = require "sediment.job.view.rebuild"
 local scans = require "sediment.job.view.scans"
@@ -15,6 +12,8 @@ local schedule = require "sediment.job.commit.schedule"
 local states = require "sediment.job.view.states"
 local topics = require "sediment.job.view.topics"
 local versions = require "sediment.job.view.versions"
+
+local schedule_commit, commit_now = schedule.note_change, schedule.commit
 
 local work = {}
 
@@ -27,94 +26,52 @@ local function take_rebuild_slice(job)
   if rebuild.take_slice(view) == "more" then return end
   states.update(job)
   if not job.is_building then rebuild.finish(job) end
+  -- The commit that makes a view current must also say whether its inputs are still loading.
   if not view.phases then job.loading:poll() end
-  schedule.commit(job.run)
+  commit_now(job.run)
 end
 
--- A scan sees only the committed keys of its list. The list CHANGED also needs the view's new rows
--- to be committed, since it passes them to readers, which see only committed rows.
 local function needs_commit_first(scan)
   local view = scan.view
-  if scan.listed_at > view.job.run.storage.serial then return true end
+  -- A scan sees only the committed keys of its list.
+  if scan.awaited_serial > view.job.run.storage.serial then return true end
   if scan.prefix ~= memo.CHANGED then return false end
-  return view.out.writes:count() > 0 or next(view.group_causes) ~= nil
+  -- The scan of CHANGED calls the view's readers, and those see only its committed rows.
+  local has_unpublished_groups = next(view.group_causes) ~= nil
+  return view.out.writes:count() > 0 or has_unpublished_groups
 end
 
 local function take_scan_slice(job, scan)
   local run = job.run
-  if needs_commit_first(scan) then schedule.commit(run) end
-  -- Each record can add keys to the list CHANGED, so its scan must not fall behind. Its slice
-  -- therefore lasts until the program's call must return, instead of until the usual pause.
+  if needs_commit_first(scan) then commit_now(run) end
+  -- Each record can add keys to the list CHANGED, so its scan must not fall behind. Its slice gets
+  -- all the time until the job must return to its host.
   if scan.prefix == memo.CHANGED then run.pause_at = run.return_at end
-  schedule.note_change(run)
-  scan.turn = job.turns
+  schedule_commit(run)
+  scan.turn = job.slice_count
   changes.take_slice(scan)
-  if not states.has_work(job) then schedule.commit(run) end
+  if not states.has_work(job) then commit_now(run) end
 end
 
 -- The rebuild and the scans take turns, since each of them can be long.
 local function take_slice(job)
   budget.make_room(job)
   local scan = scans.next_in_turn(job)
-  job.turns = job.turns + 1
-  schedule.note_change(job.run)
+  job.slice_count = job.slice_count + 1
+  schedule_commit(job.run)
 
-  local can_rebuild = job.busy_view and not job.loading:holds_rebuild(job.busy_view)
-  local is_turn_of_rebuild = not scan or job.turns % 2 == 1
+  local can_rebuild = job.busy_view and not job.loading:blocks_rebuild(job.busy_view)
+  local is_turn_of_rebuild = not scan or job.slice_count % 2 == 1
   if can_rebuild and is_turn_of_rebuild then return take_rebuild_slice(job) end
   if scan then return take_scan_slice(job, scan) end
-  job.is_waiting = true
-end
-
--- ---- conclusions ----
-
--- Three conclusions hold only once the inputs' records have reached all views: that an edit has
--- failed, that the views have all rows of a mirror, and that a single run is done.
-local function awaits_conclusion(job)
-  if job.busy_view then return false end
-  local may_have_failed_edit = job.is_building and not job.failure
-  local is_single_run = not job.run.options.follow
-  return may_have_failed_edit or job.loading.state == "catching up" or is_single_run
-end
-
--- An extra round reads what the last view has written, so that a single run leaves no lag.
-local function new_rounds(job)
-  local run = job.run
-  return Rounds.new(job.plan.depth + 1, {
-    ends = function() return ends.of(run.source.topics) end,
-    has_reached = function(goal) return ends.reached(goal, run.source:positions()) end,
-    commit = function() schedule.commit(run) end,
-    status = function() return not job.busy_view and job.status or nil end,
-  })
-end
-
-local function end_run_with_failure(job)
-  commit.sync(job)
-  job.run.has_lasting_failure = true
-  errors.fail("script", "%s", job.failure)
-end
-
--- The job reports a failed edit only here, because a visit may have failed on a row whose
--- correction was still unread. The first commit completes the lists of failures, and the second
--- saves the verdict.
-local function conclude(job)
-  local run = job.run
-  schedule.commit(run)
-  job.rounds = nil
-  job.failure = not job.busy_view and failed_edit.describe(job) or nil
-  -- A failed edit and the state of loading are saved in the job's record, so they need a commit
-  -- even if no view was written.
-  run.unsaved = job.failure ~= nil or job.loading.state ~= "done"
-  job.loading:note_caught_up()
-  schedule.commit(run)
-  if job.failure and not run.host.outlives_failed_edit then end_run_with_failure(job) end
+  job.is_waiting = true -- No slice can be taken now, so the run may sleep.
 end
 
 -- ---- polls ----
 
 local function retry_failures(job)
   for _, view in ipairs(job.views) do changes.retry_failures(view) end
-  if job.bytes > 0 then schedule.note_change(job.run) end
+  if job.pending_bytes > 0 then schedule_commit(job.run) end
   job.has_retried_failures = true
 end
 
@@ -124,19 +81,20 @@ local function poll(job)
   job.poll_at = run.now() + POLL_MS
   job.loading:poll()
   local newly_ready_inputs = job.readiness:poll()
-  if newly_ready_inputs > 0 then schedule.note_change(run) end
+  if newly_ready_inputs > 0 then schedule_commit(run) end
   -- `sediment run` starts background maintenance only once it has caught up with its inputs. Rows
   -- expire before that too, so the job removes them itself.
   local delays_maintenance = run.host.on_caught_up ~= nil
   if delays_maintenance then topics.sweep_expired(run.script, run.options) end
 end
 
+-- If a log start has moved, rows may be gone without a tombstone. The next run then rebuilds.
 local function check_log_starts(job)
   local has_moved = topics.sum_of_log_starts(job.topics) ~= job.log_starts
   if has_moved then errors.fail("resync", versions.NEW_LOGS) end
 end
 
---- Ends a step. Returns whether a single run must continue.
+--- Ends a step. Returns whether a single run must continue; other runs always do.
 ---@param job sediment.view.job
 ---@param step { has_read: boolean }
 ---@return boolean
@@ -144,22 +102,17 @@ function work.end_step(job, step)
   check_log_starts(job)
   if job.run.now() >= job.poll_at then poll(job) end
 
+  -- The job also reads its own views, and a slice can write more to them than a step reads. So the
+  -- next slice waits until those records are read.
   job.is_waiting = false
-  -- Slices can write more than the job reads between them, so they wait until it has caught up.
-  if states.has_work(job) and not job.is_behind_views then take_slice(job) end
-  job.is_behind_views = false
+  if states.has_work(job) and not job.has_unread_view_records then take_slice(job) end
+  job.has_unread_view_records = false -- records.lua finds that out anew in each step.
 
   if not step.has_read then commit.request_if_inconsistent(job) end
   commit.schedule_writes(job)
 
-  if not awaits_conclusion(job) then
-    job.rounds = nil
-    return true
-  end
-  job.rounds = job.rounds or new_rounds(job)
-  if job.rounds:advance() == "pending" then return true end
-  conclude(job)
-  return job.busy_view ~= nil
+  local is_done = conclusions.advance(job) == "drawn" and not job.busy_view
+  return not is_done
 end
 
 return work

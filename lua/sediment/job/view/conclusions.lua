@@ -1,0 +1,72 @@
+-- Three things can be said only once the inputs' records have passed through all views:
+--
+--  * that an edit has failed, since a visit may have failed on a row whose correction was unread;
+--  * that the views have all rows that a mirror has loaded;
+--  * that a single run is done.
+--
+-- This file waits for that moment, by the rounds of rounds.lua, and then saves those conclusions.
+local Rounds = require "sediment.job.view.rounds"
+local commit = require "sediment.job.view.commit"
+local ends = require "sediment.job.input.ends"
+local errors = require "sediment.base.errors"
+local failed_edit = require "sediment.job.view.failed_edit"
+local schedule = require "sediment.job.commit.schedule"
+
+local conclusions = {}
+
+local function is_any_awaited(job)
+  if job.busy_view then return false end
+  -- If a view has phases left although none is busy, the edit is holding it up.
+  local has_unreported_failure = job.is_building and not job.failure
+  local is_single_run = not job.run.options.follow
+  return has_unreported_failure or job.loading.state == "catching up" or is_single_run
+end
+
+local function new_rounds(job)
+  local run = job.run
+  -- An extra round reads what the last view has written, so that a single run leaves no lag.
+  local round_count = job.plan.depth + 1
+  return Rounds.new(round_count, {
+    ends = function() return ends.of(run.source.topics) end,
+    has_reached = function(goal) return ends.reached(goal, run.source:positions()) end,
+    commit = function() schedule.commit(run) end,
+    status = function() return not job.busy_view and job.status or nil end,
+  })
+end
+
+local function end_run_with_failure(job)
+  commit.sync(job)
+  job.run.has_lasting_failure = true
+  errors.fail("script", "%s", job.failure)
+end
+
+local function conclude(job)
+  local run = job.run
+  schedule.commit(run) -- failed_edit.describe needs the committed lists of failures.
+  job.rounds = nil
+  job.failure = not job.busy_view and failed_edit.describe(job) or nil
+
+  -- The job's record has both conclusions, so the next commit must be made even without writes.
+  run.unsaved = job.failure ~= nil or job.loading.state ~= "done"
+  job.loading:note_caught_up()
+  schedule.commit(run)
+
+  -- The command ends after a failed edit. A program's job keeps applying changes.
+  if job.failure and not run.host.outlives_failed_edit then end_run_with_failure(job) end
+end
+
+--- Call it at the end of each step. Returns "drawn" if it has just drawn the conclusions.
+---@param job sediment.view.job
+---@return "drawn"|"none yet"
+function conclusions.advance(job)
+  if not is_any_awaited(job) then
+    job.rounds = nil
+    return "none yet"
+  end
+  job.rounds = job.rounds or new_rounds(job)
+  if job.rounds:advance() == "pending" then return "none yet" end
+  conclude(job)
+  return "drawn"
+end
+
+return conclusions

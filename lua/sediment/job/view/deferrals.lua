@@ -1,0 +1,78 @@
+-- Defers a change of a row whose function has read a busy view (invariant 5).
+--
+-- A busy view can lack a key, or still have a value of the old script. A failure or a missing
+-- result then proves nothing. So the row keeps its old results, and joins the list DEFERRED, whose
+-- scan computes it again once that view is rebuilt.
+local ledger = require "sediment.job.view.ledger"
+local memo = require "sediment.job.view.memo"
+local scans = require "sediment.job.view.scans"
+
+local deferrals = {}
+
+--- The last call of the view's function.
+---@class sediment.view.call_on_busy_view
+---@field is_joined_row_deleted boolean the change is the deletion of a row that it has looked up
+---@field has_failed boolean
+---@field has_gap boolean a lookup may have missed a row that a busy view is yet to get
+---@field has_results boolean
+---@field reads_other_busy_view boolean it has read a busy view besides the one that has changed
+
+---@param call sediment.view.call_on_busy_view
+local function must_defer(call)
+  if call.is_joined_row_deleted then return false end -- A revoked row must go at once.
+  if call.has_failed or call.has_gap then return true end
+  if call.has_results then return false end
+  -- The key that has just changed is up to date. So an empty result is in doubt only if it may come
+  -- from some other busy view.
+  return call.reads_other_busy_view
+end
+
+local function has_read_busy_view_besides(view, changed_view)
+  for busy_view in pairs(view.call.busy_views) do
+    if busy_view ~= changed_view then return true end
+  end
+  return false
+end
+
+local function is_joined_row_deleted(view, change)
+  local joined_name, joined_key = memo.parse_dependents(change.list)
+  local is_change_of_joined_row = joined_name ~= nil and view.with[joined_name] ~= nil
+  if not is_change_of_joined_row then return false end
+  if change.cause == "tentative change" then return false end -- A real deletion is certain.
+
+  -- Say that an edit renames a view's keys from "a" to "A", and makes this function look up "A".
+  -- The key "a" then disappears, although no row was deleted. So a view's key counts only if the
+  -- function still looks it up.
+  local new_facts = view.ledger:results()
+  local is_still_looked_up = memo.lists(new_facts)[change.list]
+  if view.job.by_name[joined_name] and not is_still_looked_up then return false end
+
+  return not view:has_joined_row(joined_name, joined_key)
+end
+
+--- Whether a change must be deferred. The view's function has just been called for it.
+---@param view sediment.view
+---@param change sediment.view.row_change
+---@return boolean
+function deferrals.is_needed(view, change)
+  if not view.call.busy_views then return false end
+  local changed_input = memo.parse_dependents(change.list) or view.from.name
+  return must_defer {
+    is_joined_row_deleted = is_joined_row_deleted(view, change),
+    has_failed = view.call.failure ~= nil,
+    has_gap = view.call.has_gap,
+    has_results = ledger.has_results(view),
+    reads_other_busy_view = has_read_busy_view_besides(view, view.job.by_name[changed_input]),
+  }
+end
+
+---@param view sediment.view
+---@param change sediment.view.row_change
+function deferrals.add(view, change)
+  -- This only puts the row in the list, if it is not there yet.
+  view:add_to_list(memo.DEFERRED, change.id, memo.TENTATIVE)
+  -- This makes its entry certain if the change is, and begins the scan.
+  scans.add_key(view, memo.DEFERRED, change.id, change.cause)
+end
+
+return deferrals

@@ -1,0 +1,74 @@
+-- The fast path of the phase `rows`, which visits several rows of a page in one loop.
+--
+-- Most visits neither fail nor lose a result, so they need none of the rules of visit_outcome.lua,
+-- and the ledger stores their results at once. The loop stops at the first row that does need those
+-- rules, and leaves the results of that row to its caller.
+local failures = require "sediment.job.view.failures"
+local ledger = require "sediment.job.view.ledger"
+local memo = require "sediment.job.view.memo"
+
+local page_visits = {}
+
+local PUBLISH_IN_PASS = ledger.PUBLISH_IN_PASS
+
+--- Whether the fast path can begin at a row. It needs the row's value in the page. It does not
+--- support deferred changes, formats that fetch schemas, or a view whose kind was edited.
+---@param view sediment.view
+---@param page sediment.view.page
+---@param first integer the index of the row's key
+---@return boolean
+function page_visits.can_begin(view, page, first)
+  local has_value = page[first + 1] ~= false
+  local has_new_kind = view.last_build and view.last_build.kind ~= view.kind
+  local fetches_schemas = view.from.format and view.from.format.fetch
+  return has_value and not (has_new_kind or fetches_schemas or view.scans[memo.DEFERRED])
+end
+
+local function has_listed_failure(view, id)
+  local name = failures.of_row(id)
+  return failures.is_bad_data(view, name) or failures.is_blamed(view, name)
+end
+
+-- This runs for each row of a build, so it first copies all that it needs to local variables.
+local function visit_rows(view, page, first, length)
+  local call, job = view.call, view.job
+  local call_row, add = call.call_row, view.closures.add
+  local replace_unless_result_is_lost = view.closures.replace_lossless
+  local is_blank, has_failures, memo_kv = view.is_blank, view.failure_count > 0, view.memo.kv
+  local now, pause_at = job.run.now, job.run.pause_at
+
+  for i = first, length, 2 do
+    call.page_index = i
+    call_row(page[i], page[i + 1])
+    if call.store_failure then return "left to caller" end
+
+    local added_bytes -- It stays nil if the results were not stored.
+    if is_blank then
+      added_bytes = add(PUBLISH_IN_PASS)
+    elseif not (has_failures and has_listed_failure(view, page[i])) then
+      added_bytes = replace_unless_result_is_lost(memo_kv.source)
+    end
+    if not added_bytes then return "left to caller" end
+    job.pending_bytes = job.pending_bytes + added_bytes
+
+    local has_next_value = page[i + 3] -- The next row's key is at i + 2.
+    local is_full = job.pending_bytes >= job.pending_bytes_max
+    if not has_next_value or is_full or now() >= pause_at then break end
+  end
+  return "stored"
+end
+
+--- Visits rows from index `first` on, until one needs the caller or the slice must end.
+---@param view sediment.view
+---@param page sediment.view.page
+---@param first integer
+---@param length integer
+---@return integer last the index of the last row that it has visited
+---@return "stored"|"left to caller" what became of that row's results
+function page_visits.visit(view, page, first, length)
+  local outcome = view.call:protect(visit_rows, view, page, first, length)
+  local has_failed = outcome == nil
+  return view.call.page_index, has_failed and "left to caller" or outcome
+end
+
+return page_visits

@@ -1,0 +1,27 @@
+-- Saves a view's changes for the readers whose rebuild is still to come.
+--
+-- Such a reader ignores the view's records, because most of them are from visits (invariant 4). But
+-- a real change, such as a deletion, must reach it at once. So the view's memo lists the changed
+-- keys under CHANGED, and changes.lua scans that list.
+local memo = require "sediment.job.view.memo"
+local scans = require "sediment.job.view.scans"
+
+local unfinished_readers = {}
+
+-- In the job's very first build, the readers are empty, and so have nothing to update. An edit or
+-- old positions to resume at can exist only after an earlier build.
+local function may_have_results(job)
+  return job.was_complete or job.edit ~= nil or job.has_resumed_positions
+end
+
+--- Call it when a change has reached a key of the view.
+---@param view sediment.view
+---@param key string
+---@param cause sediment.view.cause
+function unfinished_readers.note_change(view, key, cause)
+  if view.has_unfinished_reader and may_have_results(view.job) then
+    scans.add_key(view, memo.CHANGED, key, cause)
+  end
+end
+
+return unfinished_readers
