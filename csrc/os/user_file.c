@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <poll.h>
 #include <pwd.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -61,10 +62,24 @@ static bool lacks_space(int fd, const struct stat *info, size_t size) {
   return fallocate(fd, FALLOC_FL_KEEP_SIZE, info->st_size, (off_t)size) != 0 && errno == ENOSPC;
 }
 
-bool sdm_user_file_lacks_space(int fd, const char *path, size_t size) {
+static bool lacks_reader(int fd, const struct stat *info) {
+  struct pollfd state = {.fd = fd};
+  return S_ISFIFO(info->st_mode) && poll(&state, 1, 0) > 0 && (state.revents & POLLERR);
+}
+
+int sdm_user_file_check_write(int fd, const char *path, size_t size) {
   struct stat opened, named;
-  if (fstat(fd, &opened) != 0 || !lacks_space(fd, &opened, size)) return false;
-  return stat(path, &named) == 0 && named.st_dev == opened.st_dev && named.st_ino == opened.st_ino;
+  if (fstat(fd, &opened) != 0) return 0;
+  int error = 0;
+  if (lacks_space(fd, &opened, size)) error = ENOSPC;
+  if (lacks_reader(fd, &opened)) error = EPIPE;
+  if (!error || stat(path, &named) != 0) return 0;
+  return named.st_dev == opened.st_dev && named.st_ino == opened.st_ino ? error : 0;
+}
+
+bool sdm_user_file_is_deleted(int fd) {
+  struct stat info;
+  return fstat(fd, &info) == 0 && info.st_nlink == 0;
 }
 
 int sdm_user_directory_open(const char *path) {

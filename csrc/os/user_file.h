@@ -19,9 +19,13 @@ int64_t sdm_user_file_changed_ms(const char *path);
 /* Whether the file has this size and modification time. Archives drop the nanoseconds. */
 bool sdm_user_file_matches(int directory, const char *name, size_t size, struct timespec modified);
 
-/* Whether appending this many bytes would fail for lack of space. It is false if the path now names
-** another file, since the caller should then open that. */
-bool sdm_user_file_lacks_space(int fd, const char *path, size_t size);
+/* Returns ENOSPC if appending this many bytes would fail for lack of space, EPIPE for a FIFO
+** without a reader, or 0. It also returns 0 if the path now names another file, which the caller
+** should then open. */
+int sdm_user_file_check_write(int fd, const char *path, size_t size);
+
+/* Whether an open file has no name any more. */
+bool sdm_user_file_is_deleted(int fd);
 
 /* Returns a descriptor for sdm_user_file_matches, or -1, in which no file matches. */
 int sdm_user_directory_open(const char *path);

@@ -150,7 +150,7 @@ describe("a script file of store:job", function()
     ["in a hot loop"] = {},
     ["with tables"] = { fields = "tables = { n = {} }," },
     ["with dead letters"] = { fields = "dead_letter = 'dead'," },
-    ["before a close"] = { fields = "on_commit = function() out:close() end," },
+    ["before a close"] = { fields = "on_commit = function() out:close() end,", closes = true },
     ["with a line buffer"] = { top_level = "out:setvbuf 'line'" },
   } do
     it("commits no record whose output a failed write has dropped, " .. title, function()
@@ -162,10 +162,11 @@ describe("a script file of store:job", function()
       repeat job:run(5) until job:stats().error
       assert.equal(0, committed())
       free_disk()
-      job:wait(60000)
+      local is_done = job:wait(60000)
       job:close()
-      local has_all = committed() == 0 or select(2, exported():gsub("\n", "")) >= 890
-      assert.is_true(has_all)
+      local line_count = select(2, exported():gsub("\n", ""))
+      assert.is_true(line_count >= committed())
+      assert.is_true(script.closes or (is_done and committed() == 900))
     end)
   end
 
@@ -173,7 +174,7 @@ describe("a script file of store:job", function()
     for n = 4, 1000 do assert(input:append(nil, tostring(n))) end
     fill_disk()
     local export = "on_record = function(r) out:write(r.value:sub(4)) assert(out:flush()) end"
-    fixture.fails("script", "No space", write("local out = io.open(PATH, 'a')", export))
+    fixture.fails("script", "No space", write("local out = io.open(PATH, 'w')", export))
     assert.equal(999, committed())
   end)
 
@@ -199,7 +200,7 @@ describe("a script file of store:job", function()
     for n = 4, 1000 do assert(input:append(nil, tostring(n))) end
     fill_disk()
     local export = "on_record = function(r) OUT:write(r.value:sub(4)) assert(OUT:flush()) end"
-    local path = write("OUT = OUT or io.open(PATH, 'a')", export)
+    local path = write("OUT = OUT or io.open(PATH, 'w')", export)
     assert(sediment.job_script(path))
     fixture.fails("script", "No space", path)
     assert.equal(999, committed())
@@ -288,8 +289,89 @@ describe("a script file of store:job", function()
   it("commits no earlier record after it has failed on a write", function()
     fill_disk()
     local export = "on_record = function(r) assert(out:write(('.'):rep(1 + r.offset * 9000))) end"
-    fixture.fails("script", "No space", write("local out = io.open(PATH, 'a')", export))
+    fixture.fails("script", "No space", write(LOST_FILE:format "w", export))
     assert.equal(0, committed())
+  end)
+
+  it("waits before a buffer overflows, and repeats nothing", function()
+    for n = 4, 900 do assert(input:append(nil, ("%020d"):format(n))) end
+    fill_disk()
+    local export = "on_record = function(r) OUT = OUT + 1 out:write(r.value) end"
+    local job = start(write("OUT = 0 local out = io.open(PATH, 'w')", export))
+    assert.matches("No space", await_retry(job))
+    assert(job:run(20))
+    assert.same({ 1, 0, "retrying" }, { rawget(_G, "OUT"), committed(), job:stats().state })
+  end)
+
+  it("keeps its buffer while a FIFO has no reader", function()
+    local fifo = directory .. "out"
+    assert.equal(0, disk.run(("mkfifo '%s'"):format(fifo)))
+    local reader = assert(io.open(fifo, "r+"))
+    local job = start(write("local out = io.open(PATH, 'a')", EXPORT))
+    reader:close()
+    assert.matches("Broken pipe", await_retry(job))
+    reader = assert(io.open(fifo, "r+"))
+    assert(job:wait(60000))
+    assert.equal("123", reader:read(3))
+    assert(job:close())
+    reader:close()
+  end)
+
+  for title, code in pairs {
+    flush = "out:write(r.value) assert(out:flush())",
+    close = "out:write(r.value) assert(out:close())",
+    ["large write"] = "assert(out:write(r.value:rep(9000))) out:close()",
+  } do
+    it("has a record retried whose asserted " .. title .. " has met a full disk", function()
+      fill_disk()
+      local export = "on_record = function(r) local out = io.open(PATH, 'a') %s end"
+      local job = start(write("", "dead_letter = 'dead', " .. export:format(code)))
+      assert.matches("No space", await_retry(job))
+      free_disk()
+      assert(job:wait(60000))
+      assert.matches("^1+2+3+$", exported())
+      assert.same({ 3, {} }, { committed(), job:stats().warnings })
+    end)
+  end
+
+  it("repeats the earlier records after an asserted close has dropped their output", function()
+    fill_disk()
+    local rotate = [[on_record = function(r) out:write(r.value)
+      if r.offset == 1 then assert(out:close()) out = io.open(PATH, 'a') end end]]
+    local top_level = "local out = io.open(PATH, 'a') OUT = OUT or os.remove(PATH)"
+    assert(start(write(top_level, rotate)):wait(60000))
+    assert.equal("123", exported())
+  end)
+
+  it("is stopped by an error that only quotes a full disk", function()
+    local failing = "on_record = function() error 'No space left on device' end"
+    fixture.fails("script", "No space", write("local out = io.open(PATH, 'a')", failing))
+  end)
+
+  it("may fail to read a file in on_batch", function()
+    local reading = "on_batch = function() OUT = (OUT or 0) + 1 io.open '/':read(1) end"
+    assert(start(write("", reading)):wait(60000))
+    assert.same({ 1, 3 }, { rawget(_G, "OUT"), committed() })
+  end)
+
+  it("has a file checked that the collector has just closed", function()
+    local core, file = require "sediment.core", assert(io.open(directory .. "out", "w"))
+    file:write "x"
+    file:close()
+    assert.is_nil((core.take_stream_error(file)))
+    assert.is_nil((core.flush_stream(file)))
+    assert.is_nil((core.check_stream_space(file, directory .. "out", 1)))
+  end)
+
+  it("has the files collected that on_batch has dropped", function()
+    local dropping = [[batch = { max = 1 }, on_batch = function()
+      collectgarbage() collectgarbage()
+      if OUT then OUT.count = 0 for _ in pairs(OUT.files) do OUT.count = OUT.count + 1 end end
+      OUT = OUT or { files = setmetatable({}, { __mode = 'k' }) }
+      for _ = 1, 30 do OUT.files[io.open(PATH, 'a')] = true end
+    end]]
+    assert(start(write("", dropping)):wait(60000))
+    assert.is_true(rawget(_G, "OUT").count <= 3)
   end)
 
   it("may handle the failure of a file without a buffer", function()
@@ -343,6 +425,16 @@ describe("a script file of store:job", function()
     it("has a file flushed that the check has opened", function()
       local path = write("OUT = OUT or io.open(PATH, 'a') local out = OUT", EXPORT)
       assert(start(assert(sediment.job_script(path))):wait())
+      assert.equal("123", exported())
+    end)
+
+    it("leaves no empty file that the check has created", function()
+      disk.write(directory .. "out.old", "")
+      local opening = "local out, old = io.open(PATH, 'a'), io.open(PATH .. '.old', 'a')"
+      local script = assert(sediment.job_script(write(opening, EXPORT)))
+      assert.is_nil((io.open(directory .. "out")))
+      assert.equal("", disk.read(directory .. "out.old"))
+      assert(start(script):wait())
       assert.equal("123", exported())
     end)
 

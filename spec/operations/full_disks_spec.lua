@@ -70,6 +70,15 @@ for _, fs in ipairs(FILE_SYSTEMS) do
       end
     end)
 
+    -- The case needs an exact amount of free space.
+    if fs.name == "tmpfs" then
+      it("blocks an export, which resumes once its file is moved away", function()
+        if mountable == nil then mountable = run(fs, "true") == 0 end
+        if not mountable then return pending("needs the right to mount " .. fs.name) end
+        assert.equal("nothing is lost\n", (select(2, run(fs, LUA .. " spec/full_disk/export.lua"))))
+      end)
+    end
+
     it("blocks a job with views, which converge once there is space", function()
       if mountable == nil then mountable = run(fs, "true") == 0 end
       if not mountable then return pending("needs mkfs and the right to mount " .. fs.name) end

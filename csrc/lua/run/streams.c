@@ -7,29 +7,73 @@
 #include "lua/local.h"
 #include "os/user_file.h"
 
-/* core.take_stream_error(open file) -> whether a call has failed since the last time, the mode
-** of its buffer as for setvbuf, and whether that holds output. In LuaJIT the file may have another
-** metatable, so only the caller can check its type. */
-static int take_stream_error(lua_State *L) {
+/* Returns the stream of the file at index 1, or NULL if that is closed. A file from a weak table may
+** await its finalizer, which any allocation of Lua can run. So the stream is valid only until the
+** next one. In LuaJIT the file may have another metatable, so only the caller can check its type. */
+static FILE *open_stream(lua_State *L) {
   luaL_checktype(L, 1, LUA_TUSERDATA);
-  FILE *stream = *(FILE **)lua_touserdata(L, 1);
+#if LUA_VERSION_NUM >= 503
+  const luaL_Stream *file = lua_touserdata(L, 1);
+  return file->closef ? file->f : NULL;
+#else
+  return *(FILE **)lua_touserdata(L, 1);
+#endif
+}
+
+static const char *buffer_level(FILE *stream) {
+  size_t size = __fpending(stream);
+  if (size == 0) return "empty";
+  return 2 * size < __fbufsize(stream) ? "filled" : "half full";
+}
+
+static const char *buffer_mode(FILE *stream) {
+  if (__fbufsize(stream) <= 1) return "no";
+  return __flbf(stream) ? "line" : "full";
+}
+
+/* core.take_stream_error(file) -> whether a call has failed since the last time, the level of its
+** buffer, and after a failure the buffer's mode as for setvbuf; nothing if the file is closed */
+static int take_stream_error(lua_State *L) {
+  FILE *stream = open_stream(L);
+  if (!stream) return 0;
   bool has_failed = ferror(stream);
   if (has_failed) clearerr(stream);
+  const char *level = buffer_level(stream), *mode = has_failed ? buffer_mode(stream) : NULL;
   lua_pushboolean(L, has_failed);
-  bool has_buffer = __fbufsize(stream) > 1;
-  lua_pushstring(L, !has_buffer ? "no" : __flbf(stream) ? "line" : "full");
-  lua_pushboolean(L, __fpending(stream) > 0);
+  lua_pushstring(L, level);
+  lua_pushstring(L, mode);
   return 3;
 }
 
-/* core.check_stream_space(open file, path, more bytes)
-**   -> a message if the disk has no space for the file's buffer and that many more */
+/* core.flush_stream(file) -> if that has failed, a message, and whether the file is deleted */
+static int flush_stream(lua_State *L) {
+  FILE *stream = open_stream(L);
+  if (!stream || fflush(stream) == 0) return 0;
+  int error = errno;
+  clearerr(stream);
+  bool is_deleted = sdm_user_file_is_deleted(fileno(stream));
+  lua_pushstring(L, strerror(error));
+  lua_pushboolean(L, is_deleted);
+  return 2;
+}
+
+/* core.check_stream_space(file, path, more bytes)
+**   -> a message if the file cannot take its buffer and that many more */
 static int check_stream_space(lua_State *L) {
-  luaL_checktype(L, 1, LUA_TUSERDATA);
-  FILE *stream = *(FILE **)lua_touserdata(L, 1);
   const char *path = luaL_checkstring(L, 2);
-  size_t size = __fpending(stream) + (size_t)luaL_checkinteger(L, 3);
-  if (size == 0 || !sdm_user_file_lacks_space(fileno(stream), path, size)) return 0;
+  size_t more = (size_t)luaL_checkinteger(L, 3);
+  FILE *stream = open_stream(L);
+  size_t size = stream ? __fpending(stream) + more : 0;
+  int error = size > 0 ? sdm_user_file_check_write(fileno(stream), path, size) : 0;
+  if (!error) return 0;
+  lua_pushstring(L, strerror(error));
+  return 1;
+}
+
+/* core.take_enospc() -> its message, if the last call that has failed lacked disk space */
+static int take_enospc(lua_State *L) {
+  if (errno != ENOSPC) return 0;
+  errno = 0;
   lua_pushstring(L, strerror(ENOSPC));
   return 1;
 }
@@ -75,15 +119,14 @@ static int close_and_report(lua_State *L) {
   return count;
 }
 
-/* core.watch_close(open file, observer); see job/hosted/close_watch.lua */
+/* core.watch_close(file, observer); see job/hosted/close_watch.lua */
 static int watch_close(lua_State *L) {
   luaL_Stream *file = luaL_checkudata(L, 1, LUA_FILEHANDLE);
-  luaL_argcheck(L, file->closef, 1, "the file is closed");
   luaL_checktype(L, 2, LUA_TFUNCTION);
   push_entry(L);
   lua_pushvalue(L, 2);
   lua_rawseti(L, -2, OBSERVER);
-  if (file->closef == close_and_report) return 0;
+  if (!open_stream(L) || file->closef == close_and_report) return 0;
   lua_pushcfunction(L, file->closef);
   lua_rawseti(L, -2, ORIGINAL_CLOSE);
   file->closef = close_and_report;
@@ -94,7 +137,9 @@ static int watch_close(lua_State *L) {
 
 const luaL_Reg sdml_streams_functions[] = {
     {"take_stream_error", take_stream_error},
+    {"flush_stream", flush_stream},
     {"check_stream_space", check_stream_space},
+    {"take_enospc", take_enospc},
 #if LUA_VERSION_NUM >= 503
     {"watch_close", watch_close},
 #endif

@@ -97,7 +97,9 @@ local function handle(run, span)
   local at, failure =
     run.call(buffer, first, last, run.script.handler, run.on_record, run.state, topic, p)
   run.calling = nil
-  if failure then schedule.check_files(run) end
+  if run.space then failure = nil end -- That was schedule.lack_space, and the record was not begun.
+  if failure and run.host.check_failed_record then run.host.check_failed_record(failure) end
+  if not failure then schedule.make_room(run) end
   local is_transient = failure and run.script:is_transient(failure, run.record_began)
   local output_failure = run.host.output_failure()
   if output_failure then errors.fail("io", output_failure) end
@@ -114,13 +116,15 @@ local function handle(run, span)
   run.stride = is_fast and math.min(FAST_READ, 2 * run.stride) or 1
 end
 
-local function must_pause(run) return run.host.should_stop() or run.now() >= run.pause_at end
+local function must_pause(run)
+  return run.space or run.host.should_stop() or run.now() >= run.pause_at
+end
 
 -- Returns false if it has to pause first. So do the next two.
 local function close_windows(run)
   if not run.windows then return true end
   while run.windows.is_due and run.output:close_window() do
-    if run.host.check_record then run.host.check_record() end
+    schedule.make_room(run)
     note_change(run)
     if run.output:must_commit() then commit(run) end
     if must_pause(run) then return false end

@@ -8,9 +8,7 @@ local must = errors.must
 
 local schedule = {}
 
---- Lets the host check the script's files. Call it after a hook or a failed record.
----@param run sediment.job.run
-function schedule.check_files(run)
+local function check_files(run)
   if run.host.check_files then run.host.check_files() end
 end
 
@@ -22,9 +20,9 @@ end
 function schedule.call_hook(run, name, argument, consequence)
   if not run.script[name] then return end
   run.batch:renew()
-  schedule.check_files(run) -- The hook may close a file, with the evidence of a failed write.
+  check_files(run) -- The hook may close a file, with the evidence of a failed write.
   local failure, is_lasting = run.script:try(run.script[name], run.state, argument)
-  schedule.check_files(run)
+  check_files(run)
   if not failure then return end
   -- It has succeeded before, so it may lack the disk or the descriptors that the last run lacked.
   if is_lasting and name == "init" and run.recovers_at and not run.is_cluster then
@@ -49,6 +47,21 @@ end
 
 local function find_full_disk(run)
   return run.host.find_full_disk and run.host.find_full_disk()
+end
+
+--- Call it instead of `on_record`. It raises to end the loop over the records, and the next step
+--- then waits.
+---@param run sediment.job.run
+function schedule.lack_space(run)
+  run.space = "lacking"
+  error("the disk of the script's files is full", 0)
+end
+
+--- Call it after the script has handled some records, or closed a window.
+---@param run sediment.job.run
+function schedule.make_room(run)
+  local has_room = not run.host.make_room or run.host.make_room()
+  if not has_room then run.space = "lacking" end
 end
 
 --- Raises a transient failure while the disk of the script's files is full.
@@ -143,12 +156,13 @@ local function tick(run)
   if run.tick_at <= now then run.tick_at = now + every end
 end
 
---- Begins a step after a commit has found the disk full. Ticks continue, since they may free it.
+--- Begins a step after the disk was found full. Ticks continue, since they may free it.
 ---@param run sediment.job.run
 function schedule.await_space(run)
   run.space = "lacking"
   if run.tick_at and run.now() >= run.tick_at then tick(run) end
   schedule.require_space(run)
+  if run.host.has_lost_output() then must(run.host.flush_output()) end -- This ends the run.
 end
 
 -- A batch is not sent by the clock while there are records to fill it with.

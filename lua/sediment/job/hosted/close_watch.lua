@@ -5,7 +5,7 @@ local core = require "sediment.core"
 ---@alias sediment.job.close_observer fun(has_failed_write: boolean, ...: any)
 
 ---@class sediment.job.close_watch
----@field start fun(file: file*, observer: sediment.job.close_observer) the file must be open
+---@field start fun(file: file*, observer: sediment.job.close_observer)
 ---@field stop fun(file: file*) the observer may still be called afterwards
 
 -- From Lua 5.2 on, each file has a closing function of its own, which the C module replaces.
@@ -21,11 +21,14 @@ local function start(file, observer)
     return ...
   end
   local function close(self)
-    local has_failed_write = io_type(self) == "file" and core.take_stream_error(self)
+    local has_failed_write = core.take_stream_error(self)
     return report(has_failed_write, shared.close(self))
   end
   local methods = setmetatable({ close = close }, { __index = shared })
-  set_metatable(file, { __index = methods, __gc = shared.__gc, __tostring = shared.__tostring })
+  local function collect(self)
+    if io_type(self) == "file" then close(self) end
+  end
+  set_metatable(file, { __index = methods, __gc = collect, __tostring = shared.__tostring })
 end
 
 return { start = start, stop = function(file) set_metatable(file, shared) end }

@@ -39,8 +39,9 @@ end
 local function watch_files(host, files)
   function host.flush_output() return files:flush(host.notify) end
   function host.find_full_disk() return files:find_full_disk() end
-  function host.check_record() files:check_record() end
-  function host.watch_files(on_record) return files:watch_records(on_record) end
+  function host.make_room() return files:make_room() end
+  function host.watch_files(...) return files:watch_records(...) end
+  function host.check_failed_record(message) files:check_failed_record(message) end
   function host.check_files() files:check_all() end
   function host.has_lost_output() return files:has_failed() end
   function host.begin_call() files:begin_call() end

@@ -1,5 +1,6 @@
 -- Turns the first argument of store:job into a script: a table, a file's name, or a file that
 -- sediment.job_script has checked.
+local CreatedFiles = require "sediment.job.hosted.created_files"
 local Files = require "sediment.job.hosted.files"
 local Scheduler = require "sediment.scheduler"
 local ScriptFile = require "sediment.job.script_file"
@@ -21,6 +22,7 @@ local NO_CHECKPOINTS = "job: saving a checkpoint would block the scheduler; keep
 ---@class sediment.job_script
 ---@field path string
 ---@field file sediment.job.script_file
+---@field created sediment.job.created_files
 local Compiled = { __name = "sediment.job_script" }
 
 function Compiled:__tostring() return ("sediment.job_script (%s)"):format(self.path) end
@@ -30,10 +32,12 @@ local function compile(path)
   local file, message, code = ScriptFile.compile(path)
   if not file then return nil, message, code end
   path = core.real_path(path) or path
-  local program_io, files = rawget(_G, "io"), Files.new(path)
-  if type(program_io) == "table" then file:set_library("io", script_io.new(program_io, files)) end
+  local program_io, files, created = rawget(_G, "io"), Files.new(path), CreatedFiles.new()
+  if type(program_io) == "table" then
+    file:set_library("io", script_io.new(program_io, files, created))
+  end
   files:add_chunk(file.main)
-  return (setmetatable({ path = path, file = file }, Compiled))
+  return (setmetatable({ path = path, file = file, created = created }, Compiled))
 end
 
 local function new_script(given, chunk, read_configs, version)
@@ -108,6 +112,16 @@ local function late_problem(script)
   return declared.options_problem(script)
 end
 
+-- Returns a message and a code if the script cannot run.
+local function find_problem(file, scheduler)
+  local given, why = file:evaluate()
+  if not given then return why, "script" end
+  local script, problem = new_script(given, file.chunk, cluster_configs.read_locally, file.version)
+  if script then problem = late_problem(script) end
+  if not script or problem then return file.chunk .. ": " .. problem, "script" end
+  return scheduler and script_argument.why_unsupported(script, scheduler), "unsupported"
+end
+
 --- sediment.job_script
 ---@param path any
 ---@param scheduler? sediment.scheduler the one that its jobs will have, if that is known
@@ -118,15 +132,12 @@ function script_argument.check(path, scheduler)
   end
   local compiled, message, code = compile(path)
   if not compiled then return nil, message, code end
-  local file = compiled.file
-  local given, why = file:evaluate()
-  Files.new(compiled.path):flush() -- Each forked worker would write its copy of a buffer.
-  if not given then return nil, why, "script" end
-  local script, problem = new_script(given, file.chunk, cluster_configs.read_locally, file.version)
-  if script then problem = late_problem(script) end
-  if not script or problem then return nil, file.chunk .. ": " .. problem, "script" end
-  problem = scheduler and script_argument.why_unsupported(script, scheduler)
-  if problem then return nil, problem, "unsupported" end
+  local files = Files.new(compiled.path)
+  compiled.created:begin_check()
+  message, code = find_problem(compiled.file, scheduler)
+  files:flush() -- Each forked worker would write its copy of a buffer.
+  compiled.created:end_check(files)
+  if message then return nil, message, code end
   return compiled
 end
 

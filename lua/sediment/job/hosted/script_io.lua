@@ -7,10 +7,11 @@ local default_output = io.output
 -- By name: given a function of the program's `io`, each returns the script's.
 local WRAPPERS = {}
 
-function WRAPPERS.open(files, open)
+function WRAPPERS.open(files, open, created)
   return function(...)
     local path, mode = ...
     if type(mode) == "string" and mode:find "^w" then files:note_truncation() end
+    if type(mode) == "string" and mode:find "^[wa]" then created:note_output(path) end
     return files:add(path, mode, open(...))
   end
 end
@@ -23,10 +24,11 @@ function WRAPPERS.popen(files, popen)
   end
 end
 
-function WRAPPERS.output(files, output)
+function WRAPPERS.output(files, output, created)
   return function(...)
     if type((...)) ~= "string" then return output(...) end
     files:note_truncation()
+    created:note_output((...))
     return files:add((...), "w", output(...))
   end
 end
@@ -42,14 +44,15 @@ end
 --- Returns the script's `io`, which forwards to the program's. Its metatable has `__pairs`.
 ---@param original table
 ---@param files sediment.job.files
+---@param created sediment.job.created_files
 ---@return table
-function script_io.new(original, files)
+function script_io.new(original, files, created)
   local wrapped, wrappers, originals = {}, {}, setmetatable({}, { __mode = "k" })
   local function index(_, name)
     local value = original[name]
     if not (WRAPPERS[name] and value) then return value end
     if wrapped[name] ~= value then
-      wrapped[name], wrappers[name] = value, WRAPPERS[name](files, value)
+      wrapped[name], wrappers[name] = value, WRAPPERS[name](files, value, created)
       originals[wrappers[name]] = value
     end
     return wrappers[name]
