@@ -7,9 +7,9 @@
 #include "lua/local.h"
 #include "os/user_file.h"
 
-/* Returns the stream of the file at index 1, or NULL if that is closed. A file from a weak table may
-** await its finalizer, which any allocation of Lua can run. So the stream is valid only until the
-** next one. In LuaJIT the file may have another metatable, so only the caller can check its type. */
+/* Returns the stream of the file at index 1, or NULL if that is closed. A file from a weak table
+** may await its finalizer, which any allocation of Lua can run. So the stream is valid only until
+** the next one. In LuaJIT the file may have another metatable, so the caller checks its type. */
 static FILE *open_stream(lua_State *L) {
   luaL_checktype(L, 1, LUA_TUSERDATA);
 #if LUA_VERSION_NUM >= 503
