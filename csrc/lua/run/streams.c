@@ -7,23 +7,25 @@
 #include "lua/local.h"
 #include "os/user_file.h"
 
-/* Returns the stream of the file at index 1, or NULL if that is closed. A file from a weak table
-** may await its finalizer, which any allocation of Lua can run. So the stream is valid only until
-** the next one. In LuaJIT the file may have another metatable, so the caller checks its type. */
-static FILE *open_stream(lua_State *L) {
-  luaL_checktype(L, 1, LUA_TUSERDATA);
+/* Returns the stream of a file, or NULL if that is closed. A file from a weak table may await its
+** finalizer, which any allocation of Lua can run. So the stream is valid only until the next one.
+** In LuaJIT the file may have another metatable, so the caller checks its type. */
+static FILE *open_stream(lua_State *L, int index) {
+  luaL_checktype(L, index, LUA_TUSERDATA);
 #if LUA_VERSION_NUM >= 503
-  const luaL_Stream *file = lua_touserdata(L, 1);
+  const luaL_Stream *file = lua_touserdata(L, index);
   return file->closef ? file->f : NULL;
 #else
-  return *(FILE **)lua_touserdata(L, 1);
+  return *(FILE **)lua_touserdata(L, index);
 #endif
 }
+
+static const char HALF_FULL[] = "half full";
 
 static const char *buffer_level(FILE *stream) {
   size_t size = __fpending(stream);
   if (size == 0) return "empty";
-  return 2 * size < __fbufsize(stream) ? "filled" : "half full";
+  return 2 * size < __fbufsize(stream) ? "filled" : HALF_FULL;
 }
 
 static const char *buffer_mode(FILE *stream) {
@@ -34,7 +36,7 @@ static const char *buffer_mode(FILE *stream) {
 /* core.take_stream_error(file) -> whether a call has failed since the last time, the level of its
 ** buffer, and after a failure the buffer's mode as for setvbuf; nothing if the file is closed */
 static int take_stream_error(lua_State *L) {
-  FILE *stream = open_stream(L);
+  FILE *stream = open_stream(L, 1);
   if (!stream) return 0;
   bool has_failed = ferror(stream);
   if (has_failed) clearerr(stream);
@@ -45,9 +47,26 @@ static int take_stream_error(lua_State *L) {
   return 3;
 }
 
+/* core.have_streams_changed(levels by file) -> whether one of them is closed, has failed, is half
+** full or has another level. It runs for each record of a job. */
+static int have_streams_changed(lua_State *L) {
+  luaL_checktype(L, 1, LUA_TTABLE);
+  bool has_changed = false;
+  lua_pushnil(L);
+  while (!has_changed && lua_next(L, 1)) {
+    const char *old_level = luaL_checkstring(L, -1);
+    FILE *stream = open_stream(L, -2);
+    const char *level = stream && !ferror(stream) ? buffer_level(stream) : NULL;
+    has_changed = !level || level == HALF_FULL || strcmp(level, old_level) != 0;
+    lua_pop(L, 1);
+  }
+  lua_pushboolean(L, has_changed);
+  return 1;
+}
+
 /* core.flush_stream(file) -> if that has failed, a message, and whether the file is deleted */
 static int flush_stream(lua_State *L) {
-  FILE *stream = open_stream(L);
+  FILE *stream = open_stream(L, 1);
   if (!stream || fflush(stream) == 0) return 0;
   int error = errno;
   clearerr(stream);
@@ -62,7 +81,7 @@ static int flush_stream(lua_State *L) {
 static int check_stream_space(lua_State *L) {
   const char *path = luaL_checkstring(L, 2);
   size_t more = (size_t)luaL_checkinteger(L, 3);
-  FILE *stream = open_stream(L);
+  FILE *stream = open_stream(L, 1);
   size_t size = stream ? __fpending(stream) + more : 0;
   int error = size > 0 ? sdm_user_file_check_write(fileno(stream), path, size) : 0;
   if (!error) return 0;
@@ -126,7 +145,7 @@ static int watch_close(lua_State *L) {
   push_entry(L);
   lua_pushvalue(L, 2);
   lua_rawseti(L, -2, OBSERVER);
-  if (!open_stream(L) || file->closef == close_and_report) return 0;
+  if (!open_stream(L, 1) || file->closef == close_and_report) return 0;
   lua_pushcfunction(L, file->closef);
   lua_rawseti(L, -2, ORIGINAL_CLOSE);
   file->closef = close_and_report;
@@ -137,6 +156,7 @@ static int watch_close(lua_State *L) {
 
 const luaL_Reg sdml_streams_functions[] = {
     {"take_stream_error", take_stream_error},
+    {"have_streams_changed", have_streams_changed},
     {"flush_stream", flush_stream},
     {"check_stream_space", check_stream_space},
     {"take_enospc", take_enospc},

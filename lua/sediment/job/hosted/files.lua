@@ -37,6 +37,7 @@ local TRACKED_MAX = 16 -- Each tracked file is checked before each record.
 ---@field is_waiting table<file*, true> those whose buffers wait for disk space
 ---@field chunks table<function, true> the script, each time that it was loaded
 ---@field is_interpreted? boolean LuaJIT must not compile those
+---@field has_outputs? boolean it has ever opened one
 ---@field has_opened? boolean a file, since the last call of `on_batch` began
 ---@field truncates? boolean it has opened an output that a new run might empty
 
@@ -92,6 +93,7 @@ local function track(opened, file)
     if io_type(other) == "file" then count = count + 1 else opened.tracked[other] = nil end
   end
   if count < TRACKED_MAX then opened.tracked[file] = "empty" end
+  opened.has_outputs = true
   disable_compiler(opened)
 end
 
@@ -208,9 +210,10 @@ end
 ---@param on_full_disk function is called instead if there is none
 ---@return function
 function Files:watch_records(on_record, on_full_disk)
-  local tracked = self.opened.tracked
+  local opened, have_changed = self.opened, core.have_streams_changed
   return function(record, state)
-    if next(tracked) and not self:make_room() then return on_full_disk() end
+    local needs_check = opened.has_outputs and have_changed(opened.tracked)
+    if needs_check and not self:make_room() then return on_full_disk() end
     return on_record(record, state)
   end
 end
