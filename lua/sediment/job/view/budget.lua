@@ -20,8 +20,8 @@ local OVERTIME_S = 0.008
 ---@return boolean
 function budget.is_full(job)
   if job.pending_bytes >= job.pending_bytes_max then return true end
-  local is_in_first_build = not job.was_complete and job.busy_view ~= nil
-  return is_in_first_build and job.busy_view.out.writes:count_all() >= NEW_KEYS_MAX
+  local is_building_new_views = not job.was_complete and job.busy_view ~= nil
+  return is_building_new_views and job.busy_view.out.writes:count_all() >= NEW_KEYS_MAX
 end
 
 --- Commits if the commit is full. This can happen in the middle of a record. The committed position
@@ -49,7 +49,7 @@ function budget.ask_to_continue(job)
   job.pace()
   if budget.is_full(job) then return false end
   if run.now() < run.return_at then return true end
-  -- The overtime begins with the first such call in a step, and counts only CPU time.
+  -- The overtime begins now, unless it has begun in this step already. It counts only CPU time.
   run.overtime_end = run.overtime_end or os.clock() + OVERTIME_S
   return os.clock() < run.overtime_end
 end
@@ -62,7 +62,8 @@ function budget.end_run_if_late(job)
   job.pace()
   if run.now() < run.return_at then return end
   run.is_script_current = true -- The next run need not load the script again.
-  -- This is the progress of repair.lua. The next run gets `run.trials` as its `options.trials`.
+  -- repair.lua keeps its progress in `options.trials`. The next run gets only what `run.trials`
+  -- has.
   run.trials = run.options.trials
   errors.fail(RESTART, "the start of the views continues")
 end

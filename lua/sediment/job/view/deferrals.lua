@@ -3,6 +3,10 @@
 -- A busy view can lack a key, or still have a value of the old script. A failure or a missing
 -- result then proves nothing. So the row keeps its old results, and joins the list DEFERRED, whose
 -- scan computes it again once that view is rebuilt.
+--
+-- A change has one of two origins. If the row itself was written, `change.list` is nil. If a joined
+-- row was written, it is the prefix of that row's list of dependents, from which
+-- `memo.parse_dependents` gets the joined row's input and key.
 local ledger = require "sediment.job.view.ledger"
 local memo = require "sediment.job.view.memo"
 local scans = require "sediment.job.view.scans"
@@ -19,11 +23,13 @@ local deferrals = {}
 
 ---@param call sediment.view.call_on_busy_view
 local function must_defer(call)
-  if call.is_joined_row_deleted then return false end -- A revoked row must go at once.
+  -- A deletion must reach the view at once, since it may revoke a permission.
+  if call.is_joined_row_deleted then return false end
   if call.has_failed or call.has_gap then return true end
+  -- Results from old values do no harm, because this view's own pass will compute them again.
   if call.has_results then return false end
-  -- The key that has just changed is up to date. So an empty result is in doubt only if it may come
-  -- from some other busy view.
+  -- The row is about to lose its results. If it has read only the busy view that has just changed,
+  -- that change is taken to be the reason. With any other busy view, an old value may be.
   return call.reads_other_busy_view
 end
 
@@ -38,11 +44,12 @@ local function is_joined_row_deleted(view, change)
   local joined_name, joined_key = memo.parse_dependents(change.list)
   local is_change_of_joined_row = joined_name ~= nil and view.with[joined_name] ~= nil
   if not is_change_of_joined_row then return false end
-  if change.cause == "tentative change" then return false end -- A real deletion is certain.
+  -- A deletion is always a certain change, so a tentative one is no deletion.
+  if change.cause == "tentative change" then return false end
 
   -- Say that an edit renames a view's keys from "a" to "A", and makes this function look up "A".
-  -- The key "a" then disappears, although no row was deleted. So a view's key counts only if the
-  -- function still looks it up.
+  -- The key "a" then disappears, although no row was deleted. So a view's missing key counts as a
+  -- deleted row only if the function still looks that key up.
   local new_facts = view.ledger:results()
   local is_still_looked_up = memo.lists(new_facts)[change.list]
   if view.job.by_name[joined_name] and not is_still_looked_up then return false end
@@ -69,9 +76,9 @@ end
 ---@param view sediment.view
 ---@param change sediment.view.row_change
 function deferrals.add(view, change)
-  -- This only puts the row in the list, if it is not there yet.
+  -- This names the list in the row's facts, so that its next results remove it from the list.
   view:add_to_list(memo.DEFERRED, change.id, memo.TENTATIVE)
-  -- This makes its entry certain if the change is, and begins the scan.
+  -- This saves the cause of the change in the row's entry, and begins the scan.
   scans.add_key(view, memo.DEFERRED, change.id, change.cause)
 end
 

@@ -7,13 +7,14 @@ local edges = {}
 
 ---@alias sediment.view.edge "first"|"last"
 
---- What this file has found out about an input's `snapshot`.
+--- The answers for an input's present snapshot; Input:use_snapshot drops them. An entry without
+--- `key` means that no row has the prefix.
 ---@class sediment.view.edge_cache
 ---@field first table<string, { key?: string }> by prefix
 ---@field last table<string, { key?: string }>
 ---@field changed table<string, table<string, true>> by prefix: the keys that may differ from `kv`
 
--- Returns the table's first or last key that `read` finds too. A snapshot may lack some keys.
+-- Returns the table's first or last key that the snapshot, if there is one, has too.
 local function find_in_table(input, prefix, edge)
   for key in input.kv:range { prefix = prefix, reverse = edge == "last" } do
     if input:read(key) then return key end
@@ -43,7 +44,8 @@ local function find_in_snapshot(input, prefix, edge)
   if cache[edge][prefix] then return cache[edge][prefix].key end
 
   local best = find_in_table(input, prefix, edge)
-  -- The changed keys are listed after that search, so that they include any deleted during it.
+  -- Another writer may delete a key during that search, although the snapshot still has it. So the
+  -- changed keys are listed afterwards.
   add_changed_keys(input, cache.changed)
   for key in pairs(cache.changed[prefix] or {}) do
     if is_further_out(key, best, edge) and input:read(key) then best = key end

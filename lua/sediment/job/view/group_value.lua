@@ -1,5 +1,5 @@
--- Computes the JSON that the view has for a group, from the memo. The view itself is only a copy,
--- and is never read back. sum_value.lua does that for a `sum`, and this file for a `collect`.
+-- Computes a group's JSON from the memo, and never from the view, which is only a copy. This file
+-- handles a `collect` itself, and calls sum_value.lua for a `sum`.
 local memo = require "sediment.job.view.memo"
 local sum_value = require "sediment.job.view.sum_value"
 local totals = require "sediment.job.view.totals"
@@ -58,9 +58,9 @@ function group_value.compute(view, key)
   return sum_value.compute(view, key, total)
 end
 
---- For the check before a repair. Returns the failure of `reduce` if it seems broken, which means
---- that it fails twice: on the values of one row, and on all that the memo has for the group. One
---- failure alone may have another cause, such as too few values or a corrupt memo.
+--- For the check before a repair. If `reduce` fails both on the values of one row and on all that
+--- the memo has for the group, this returns the first of those failures. Either one alone may have
+--- another cause, such as too few values or a corrupt memo.
 ---@param view sediment.view
 ---@param key string
 ---@param values string those of one row, as JSON, separated by commas
@@ -69,7 +69,8 @@ function group_value.try_reduce(view, key, values)
   local _, failure = reduce(view, key, "[" .. values .. "]")
   if not failure then return nil end
   local _, group_failure = collect_members(view, key)
-  return group_failure and failure
+  if not group_failure then return nil end
+  return failure
 end
 
 return group_value

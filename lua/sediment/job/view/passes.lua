@@ -7,7 +7,8 @@ local memo = require "sediment.job.view.memo"
 
 local passes = {}
 
---- The first build of an empty `map` or `index`. The phase `groups` then finds nothing to publish.
+--- The first build of an empty `map` or `index`. Its phase `groups` has nothing to publish,
+--- but is where a blank view gets its memo sorted (blank.lua).
 passes.FIRST = "rows groups"
 
 --- The first build of an empty `sum` or `collect`. It also looks for strays: if a change publishes
@@ -15,8 +16,8 @@ passes.FIRST = "rows groups"
 --- cannot remove it from the view.
 passes.FIRST_WITH_GROUPS = "rows groups strays"
 
---- The usual rebuild. The job reads what it writes to its views. The phase `failed` rarely writes,
---- so it comes last: the job catches up meanwhile, and the pass ends without lag.
+--- The usual rebuild. The phase `failed` comes last because it rarely writes. While it runs, the
+--- job reads the records that the earlier phases have written, so the pass ends without lag.
 passes.FULL = "rows deleted groups strays failed"
 
 --- A repair. Its phase `memo` empties the memo.
@@ -41,7 +42,7 @@ function passes.has_phase_left(view, name)
   return view.phases ~= nil and view.phases:find(name, 1, true) ~= nil
 end
 
---- Whether a repair has yet to fill the memo, so that it cannot be trusted.
+--- Whether a repair has yet to refill the memo. Until then, the memo cannot be trusted.
 ---@param view sediment.view
 ---@return boolean
 function passes.is_repairing(view)
@@ -76,7 +77,7 @@ end
 function passes.has_mixed_groups(view)
   if not (view.edit and view.state.is_busy) then return false end
   if not passes.has_tried_all_rows(view) then return true end
-  -- The rows that the input no longer has keep their values until this phase ends.
+  -- Deleted rows keep their old values in the groups until the phase `deleted` has ended.
   return passes.current_phase(view) == "deleted"
 end
 

@@ -27,11 +27,13 @@ sum_value.UNLIKE_AMOUNTS =
 
 -- ---- reading the terms ----
 
--- Adds two terms of one name, as an edit of `decimals` leaves them. The sum has the smaller unit.
+-- After an edit of `decimals`, one name can have two terms. This adds them, with the larger number
+-- of decimal places.
 local function add_terms(coarse, fine)
   if coarse.decimals > fine.decimals then coarse, fine = fine, coarse end
   local high, low = coarse.high, coarse.low
-  -- Each turn multiplies by 10, with a carry. `high` becomes a float, which cannot wrap around.
+  -- Each turn multiplies by 10, with a carry. `high` becomes a float, which cannot wrap around;
+  -- format_total rejects it once it is inexact.
   for _ = coarse.decimals + 1, fine.decimals do
     high = high * 10.0 + math.floor(low * 10 / BASE)
     low = low * 10 % BASE
@@ -45,7 +47,7 @@ local function add_terms(coarse, fine)
   }
 end
 
--- Returns the name and the term under a suffix such as "2net".
+-- Returns the name and the term under a suffix such as "2net": two decimals, and the name "net".
 local function read_term(view, prefix, suffix)
   local decimals, name = suffix:match "^(%d%d?)([%w_]*)$"
   if not decimals then memo.fail() end
@@ -62,7 +64,8 @@ local function read_terms(view, key)
     local name, term = read_term(view, prefix, suffix)
     local other = terms[name]
     if other then
-      -- Before an edit added `decimals`, the amount 250 may have meant 2.50.
+      -- Before an edit added `decimals`, the amount 250 may have meant 2.50. So terms with and
+      -- without decimals cannot be added.
       local is_unlike = (other.decimals == 0) ~= (term.decimals == 0)
       if is_unlike then return nil, sum_value.UNLIKE_AMOUNTS end
       terms[name] = add_terms(other, term)
@@ -108,7 +111,10 @@ local function format_group(total, terms)
 
   local plain = { count = total.count, high = total.high, low = total.low }
   for _, term in pairs(terms) do plain.count = plain.count - term.count end
-  if plain.count > 0 then return (format_total(plain, 0)), sum_value.UNLIKE_AMOUNTS end
+  if plain.count > 0 then
+    local text = format_total(plain, 0)
+    return text, sum_value.UNLIKE_AMOUNTS
+  end
 
   local unnamed = terms[UNNAMED]
   if not unnamed then return format_named_terms(terms, names) end

@@ -23,8 +23,8 @@ local function check_retention(options, name, topic)
   -- If someone has set a retention under a running job, the job retries until that is undone.
   local has_run_before = options.counts ~= nil -- Each run passes its counts on to the next.
   local is_transient = code == "policy" and has_run_before
-  if is_transient then must(transient.fail(assert(message), "policy")) end
-  must(nil, message, code)
+  if is_transient then transient.note(assert(message)) end
+  errors.fail(assert(code), "%s", message)
 end
 
 -- Returns nil if the topic does not exist.
@@ -35,7 +35,7 @@ end
 local function check_memo(options, name)
   local topic = find_topic(options, name)
   if not topic then return end
-  internal_topics.prepare_state(options.store, name)
+  internal_topics.prepare_state(options.store, name) -- This exempts it from a default policy.
   check_retention(options, name, topic)
 end
 
@@ -58,7 +58,7 @@ end
 
 local function create_views(script, store)
   for name in pairs(script.views) do
-    if not store:topic(name) then must(store:kv(name)):close() end
+    if not store:topic(name) then must(store:kv(name)):close() end -- Opening a table creates it.
     internal_topics.prepare_state(store, name .. memo.SUFFIX)
   end
 end
@@ -84,7 +84,7 @@ local function sweep_before_start(script, options, host)
   if failure then host.notify("expired rows may remain in the views: " .. failure, "warning") end
 end
 
---- Call it before the job opens its topics. It reads its own views too, so they must exist by then.
+--- Call this before the job opens its topics. The job also reads its views, so this creates them.
 ---@param script table
 ---@param options sediment.job.options
 ---@param host sediment.job.host
@@ -98,8 +98,8 @@ function topics.prepare(script, options, host)
   if not has_event_loop then sweep_before_start(script, options, host) end
 end
 
---- Takes a lock for each view, which keeps other jobs from it until the job ends. It opens a
---- checkpoint only for that lock. The zero byte keeps its name apart from those of consumer groups.
+--- Locks each view until the job ends. Only one job can open a checkpoint, so an unused one serves
+--- as the lock. Its name begins with a zero byte, and so cannot be that of a consumer group.
 ---@param run sediment.job.run
 function topics.lock_views(run)
   local options = run.options

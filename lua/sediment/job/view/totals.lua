@@ -31,7 +31,8 @@ local function parse(text)
   return tonumber(count), tonumber(high), tonumber(low)
 end
 
--- Returns the count, high and low of a current total.
+-- Returns the count, high and low of a total: the memo's part plus the ledger's. Both low parts are
+-- from 0 to BASE - 1, even in a negative number, so one carry is enough.
 local function read_parts(view, memo_key)
   local text = view.memo:get(memo_key)
   local count, high, low = view.ledger:pending(memo_key)
@@ -43,7 +44,7 @@ local function read_parts(view, memo_key)
   return count, high, low
 end
 
---- Returns a current total.
+--- Returns a total, with what has been added since the last commit.
 ---@param view sediment.view
 ---@param memo_key string begins with memo.GROUP or memo.TERM
 ---@return sediment.view.total
@@ -61,7 +62,7 @@ function totals.has_group(view, key)
   return count > 0
 end
 
--- Writes a current total to the memo, and clears the ledger's part of it. Returns its count.
+-- Writes a total to the memo, and clears the ledger's part of it. Returns its count.
 local function save_total(view, memo_key)
   local count, high, low = read_parts(view, memo_key)
   view.ledger:clear_pending(memo_key)
@@ -90,6 +91,7 @@ function totals.save(view)
     local group = memo.has_prefix(memo_key, memo.GROUP) and memo_key:sub(#memo.GROUP + 1)
     local is_empty_group = group and count <= 0
     if is_empty_group then failures.clear(view, failures.of_group(group)) end
+    -- While a repair is still adding the totals up, its phase `groups` publishes them instead.
     if group and is_due and not view.state.has_partial_totals then
       table.insert(view.due_groups, group)
     end

@@ -99,19 +99,17 @@ end
 ---@return sediment.view.visit
 local function describe_row_visit(view, lost_facts)
   local call = view.call
-  local name = failures.of_row(call.id)
-  local visit = { failure_name = name, failure = call.failure, loses_result = false }
-  -- A row may always move out of a group, so that does not count as a loss. Readers see only the
-  -- groups, and each group is protected by its own visit.
-  if view.has_groups and not call.failure then return visit end
-
   -- The facts do not list the value of a map, so its loss needs a check of its own.
   local _, has_own_key = view.ledger:results()
   local gets_map_value = view.kind == "map" and has_own_key
   local loses_map_value = not gets_map_value and view:has_map_value(call.id)
-  visit.loses_result = lost_facts ~= "" or loses_map_value
-  visit.loses_all_results = visit.loses_result and not has_own_key
-  return visit
+  local loses_result = lost_facts ~= "" or loses_map_value
+  return {
+    failure_name = failures.of_row(call.id),
+    failure = call.failure,
+    loses_result = loses_result,
+    loses_all_results = loses_result and not has_own_key,
+  }
 end
 
 -- ---- writing ----
@@ -159,6 +157,10 @@ local function save_lookups_of_failed_call(view)
 end
 
 local function for_edited_row(view, lost_facts)
+  -- A row may always move out of a group. Users see only the groups, and each of those is protected
+  -- by its own visit.
+  if view.has_groups and not view.call.failure then return "replace" end
+
   local visit = describe_row_visit(view, lost_facts)
   -- The edit may still fail on a later row, so this row must not be removed yet. With another pass
   -- requested, this one is not the final pass, and for_visit keeps the row.
@@ -170,7 +172,8 @@ local function for_edited_row(view, lost_facts)
   return outcome
 end
 
---- Decides the visit of the last call's row, in any view that is being rebuilt.
+--- Decides the visit of the last call's row, in any view that is being rebuilt. After
+--- "replace", the caller lists the row's failure, or ends an earlier one.
 ---@param view sediment.view
 ---@param old_facts string
 ---@return sediment.view.outcome
