@@ -68,7 +68,7 @@ describe("sediment load", function()
     local command = scripts.sediment_command(directory, "load", "t", "f.csv", "--store=store",
       "--key=id", "--dry-run")
     local script = [[exec 2>&1; cd '%s'; export TMPDIR="$PWD/it's"; mkdir "$TMPDIR"; (%s) &
-      until [ -e "$TMPDIR"/*/disposable-store ] || ! kill -0 $!; do :; done
+      until set -- "$TMPDIR"/*/disposable-store/*; [ -e "$1" ] || ! kill -0 $!; do :; done
       kill -KILL $!]]
     scripts.shell(script:format(directory, command)) -- The remover holds its output open.
     assert.equal("", scripts.shell(('ls -A "%s/it\'s" 2>&1'):format(directory)))
