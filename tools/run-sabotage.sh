@@ -93,7 +93,7 @@ report() {                                # report VERDICT SECONDS TEXT
 }
 
 plant() {                                 # plant PATCH
-    if ! patch -s -f -p1 -r - < "$1" > "$work/patch" 2>&1; then
+    if ! patch -s -f -p1 -r - -b -z .original < "$1" > "$work/patch" 2>&1; then
         report BROKEN 0 "cannot be applied: $(head -n 1 "$work/patch")"
         rm -rf csrc lua && cp -R "$shared/tree/csrc" "$shared/tree/lua" .        # whatever it has done
         return
@@ -105,7 +105,10 @@ plant() {                                 # plant PATCH
     1) report caught $seconds "$(said)" ;;
     *) report BROKEN $seconds "$(why $status)" ;;
     esac
-    patch -s -f -R -p1 -r - < "$1" || exit 1
+    # A patch that has needed fuzz may be reversed at another line, so the files are copied back.
+    for original in $(find csrc lua -name '*.original'); do
+        cat "$original" > "${original%.original}" && rm "$original" || exit 1
+    done
 }
 
 wanted() {                                # wanted PATCH: sets name
