@@ -89,7 +89,7 @@ end
 ---@param view sediment.view
 ---@param phase string
 ---@return boolean
-function blank.must_end(view, phase)
+function blank.needs_memo_file(view, phase)
   return view.is_blank and (phase ~= "rows" or view.has_large_totals)
 end
 

@@ -25,8 +25,10 @@ local LIST_KEYS_MAX = 100 -- The rest of a list is left to a scan, so that recor
 
 -- ---- what each list of the memo means ----
 
--- During a rebuild, a row in the list FORMER may have been deleted while a repair ignored changes.
--- Afterwards the list is no longer needed, and is deleted.
+-- rebuild.lua begins a scan of the list FORMER at two moments. After this view's repair has
+-- refilled its memo, the scan looks for rows that were deleted while the repair ignored changes, so
+-- that the view's readers drop them too. Once all views are current, the scan only deletes the
+-- list.
 local function handle_former_facts(view, id)
   if view.job.is_building then return rows.apply_missed_deletion(view, id) end
   view.memo:set(memo.FORMER .. id, nil)
@@ -37,7 +39,7 @@ local function publish_mixed_group(view, key, cause)
   groups.publish(view, key, cause)
 end
 
--- A reader that is already current gets the change twice, which is safe.
+-- A current reader gets the change both from this list and from the view's record, which is safe.
 local function pass_to_unfinished_readers(view, key, cause)
   local job = view.job
   if view.has_unfinished_reader then
@@ -70,7 +72,7 @@ end
 
 -- Handles a short list at once, and leaves a long one to a scan.
 local function handle_list(view, prefix, cause)
-  -- If the list is being scanned already, that scan must also cover the keys that it has passed.
+  -- A running scan may be beyond some of the affected rows, so this schedules its second run.
   if view.scans[prefix] then return scans.add(view, prefix, cause) end
   local count = 0
   for suffix in view.memo:range(prefix) do
@@ -113,7 +115,7 @@ end
 ---@param change sediment.view.input_change
 function changes.apply_to_view(view, change)
   local input, key = change.input, change.key
-  if view.is_blank then blank.finish(view) end
+  if view.is_blank then blank.finish(view) end -- A change reads the memo, as a blank view cannot.
   if view.from == input then rows.change(view, { id = key, cause = change.cause }) end
   if not view.with[input.name] then return end
 
@@ -127,7 +129,9 @@ end
 
 -- Whether the view's pass will cover the change anyway.
 local function is_left_to_pass(view, change)
+  -- A blank view that has visited no row yet will read the row's new value in its pass.
   if view.is_blank and not blank.is_filling(view) then return true end
+  -- So will a repair that is still emptying the memo.
   if view.state.ignores_changes then return true end
   return change.may_be_visit and passes.is_before_full_pass(view) -- invariant 4
 end

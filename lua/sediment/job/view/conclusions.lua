@@ -55,18 +55,18 @@ local function conclude(job)
   if job.failure and not run.host.outlives_failed_edit then end_run_with_failure(job) end
 end
 
---- Call it at the end of each step. Returns "drawn" if it has just drawn the conclusions.
+--- Call it at the end of each step. Returns "caught up" if it has just saved the conclusions.
 ---@param job sediment.view.job
----@return "drawn"|"none yet"
+---@return "caught up"|"not yet"
 function conclusions.advance(job)
   if not is_any_awaited(job) then
     job.rounds = nil
-    return "none yet"
+    return "not yet"
   end
   job.rounds = job.rounds or new_rounds(job)
-  if job.rounds:advance() == "pending" then return "none yet" end
+  if job.rounds:advance() == "pending" then return "not yet" end
   conclude(job)
-  return "drawn"
+  return "caught up"
 end
 
 return conclusions

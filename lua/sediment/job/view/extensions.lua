@@ -21,6 +21,7 @@ local SUFFIXES = { ["left over"] = "", used = memo.USED }
 ---@param view sediment.view
 ---@return sediment.view.extensions
 function extensions.load(view)
+  -- The value is "ID" or "ID used".
   local id, suffix = (view.memo:get(memo.MARKED) or ""):match "(%S+)(.*)"
   if not id then return "none" end
   -- This release never writes both keys, but a repair by 0.7.0 adds TOPIC. That repair uses no

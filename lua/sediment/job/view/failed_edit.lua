@@ -18,7 +18,7 @@ end
 -- likely cause. That is so if something has begun to fail since the edit, and
 --
 --  * the view is empty, because failed changes have removed its results; or
---  * some group fails, and no group has a value or succeeds; or
+--  * some group fails, and either the view is empty or all groups fail; or
 --  * no group fails, but all rows do.
 local function fails_entirely(view)
   local new_failure = view.memo:get(memo.NEW_FAILURE)
@@ -65,7 +65,7 @@ function failed_edit.describe(job)
   local next_failure = view.memo:range(view.blamed_count > 0 and memo.BLAMED or memo.FAILED)
   local name, message = next_failure()
   local what, key = failures.parse(name or "")
-  if not what then memo.fail() end
+  if not what then memo.fail() end -- The memo is corrupt.
   local shown_key = failures.show_key(key):gsub("%c", "?")
   return ERROR:format(message, view.name, what, shown_key, what)
 end

@@ -35,12 +35,13 @@ local function open_map(store, name)
   return errors.must(core.map_open(topic))
 end
 
+local function has_file(map) return map:count() ~= nil end
+
 local function build(job, map)
   local progress = {}
   map:require_order() -- A memo is read by ranges.
-  -- A map has a count as soon as it has a file.
-  while not map:count() and memo_files.build_step(map, progress) == "more" do
-    budget.end_run_if_late(job) -- The next run then continues this loop.
+  while not has_file(map) and memo_files.build_step(map, progress) == "more" do
+    budget.end_run_if_late(job) -- It raises, and the next run continues with the same `map`.
   end
   map:close()
 end
@@ -50,7 +51,8 @@ end
 ---@param job sediment.view.job
 function memo_files.build_missing(job)
   -- An open map holds the state of its sort, so it must outlive a run that ends early. It is
-  -- therefore kept among the views' locks, which last until the job ends. Those have names as keys.
+  -- therefore kept among the views' locks, which last until the job ends. Their keys are strings,
+  -- so these integers cannot collide with them.
   local open_maps = job.run.options.locks.views
   for i, name in ipairs(list_topics(job)) do
     open_maps[i] = open_maps[i] or open_map(job.run.options.store, name)

@@ -65,6 +65,7 @@ end
 local function was_removed(job, view_name, old_memo)
   if job.run.script.views[view_name] then return false end
   local version = versions.read(old_memo)
+  -- A view that another consumer group has taken over is not stale.
   return version ~= nil and version.consumer_group == job.run.options.group
 end
 
@@ -72,7 +73,8 @@ end
 -- those that list a failure, and closes the others.
 local function keep_if_it_has_failures(job, old_memo)
   local next_failure = old_memo:range { prefix = memo.FAILED }
-  local input_name = next_failure() and versions.read_last_input(old_memo)
+  local has_failure = next_failure() ~= nil
+  local input_name = has_failure and versions.read_last_input(old_memo)
   if not input_name then return old_memo:close() end
   job.old_memos[old_memo] = input_name
 end
@@ -84,7 +86,8 @@ local function inspect_old_memo(job, view_name, old_memo)
   keep_if_it_has_failures(job, old_memo)
 end
 
--- The job's record lists the topics that its earlier scripts have written.
+-- The job's record lists the topics that its earlier scripts have written. Those include the memos
+-- of the present views, which are opened here with handles of their own.
 local function inspect_old_memos(job)
   local store = job.run.options.store
   for _, output in ipairs(check.sorted_keys(job.run.storage.record.outputs)) do

@@ -18,7 +18,7 @@ local PUBLISH_IN_PASS = ledger.PUBLISH_IN_PASS
 ---@param first integer the index of the row's key
 ---@return boolean
 function page_visits.can_begin(view, page, first)
-  local has_value = page[first + 1] ~= false
+  local has_value = page[first + 1] ~= false -- A page omits some values, such as expiring ones.
   local has_new_kind = view.last_build and view.last_build.kind ~= view.kind
   local fetches_schemas = view.from.format and view.from.format.fetch
   return has_value and not (has_new_kind or fetches_schemas or view.scans[memo.DEFERRED])
@@ -38,8 +38,9 @@ local function visit_rows(view, page, first, length)
   local now, pause_at = job.run.now, job.run.pause_at
 
   for i = first, length, 2 do
-    call.page_index = i
+    call.page_index = i -- It is saved there in case the function raises an error.
     call_row(page[i], page[i + 1])
+    -- The store has failed in a lookup, and the function has caught that. `protect` raises it.
     if call.store_failure then return "left to caller" end
 
     local added_bytes -- It stays nil if the results were not stored.
@@ -67,7 +68,7 @@ end
 ---@return "stored"|"left to caller" what became of that row's results
 function page_visits.visit(view, page, first, length)
   local outcome = view.call:protect(visit_rows, view, page, first, length)
-  local has_failed = outcome == nil
+  local has_failed = outcome == nil -- That is what `protect` returns if a row fails.
   return view.call.page_index, has_failed and "left to caller" or outcome
 end
 

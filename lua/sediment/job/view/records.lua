@@ -15,14 +15,14 @@ local records = {}
 
 local NEVER = math.huge -- an offset that no record reaches
 
---- What the job knows of the partition that some records come from. Each offset is the first of
---- those that the field's description applies to.
+--- What the job knows of the partition that some records come from.
 ---@class sediment.view.origin
 ---@field view? sediment.view
 ---@field input? sediment.view.input
----@field first_outside_offset number the job does not know that it has written these to the view
----@field first_change_offset number no commit has passed these to the input's readers yet
----@field first_visit_offset number the view's rebuild may have written these
+---@field first_outside_offset number the records from here on may be outside writes to the view
+---@field first_change_offset number those from here on have not been passed to the input's readers
+---@field first_visit_offset number those from here on may be from the view's rebuild, which matters
+--- only to a reader whose own pass has not begun
 ---@field compares_values boolean a record that repeats its row's value is no change
 
 ---@return sediment.view.origin

@@ -11,15 +11,15 @@ local AGE_MAX = 100 -- how many of a key's earlier values are compared
 
 -- ---- repeated keys ----
 
---- The keys whose rows the job has read since it last noted a partition's `log_end`. Each of those
---- reads has seen the effect of all records before that offset.
+--- Keys whose rows the job has read. `log_end` is where the partition ended before the first of
+--- those reads, so the records of these keys before that offset need no further read.
 ---@class sediment.view.recent_keys
 ---@field partition integer
 ---@field log_end integer
 ---@field keys table<string, true>
 ---@field count integer
 
--- `note_read` begins a new set of keys if the present one is full, or does not cover the record.
+-- Whether the set has room, and covers the record's partition and offset.
 local function is_usable_for(recent, record)
   if not recent or recent.count >= RECENT_KEYS_MAX then return false end
   return recent.partition == record.partition and record.offset < recent.log_end
@@ -88,8 +88,9 @@ local function compare_past_values(job, input, record, text, pin)
     if not past then return "unknown" end
     if not is_same_value(job, input, text, past.text) then return "changed" end
 
-    -- The job may have found this value expired, and so have seen the row as missing. Equal values
-    -- in this input's file then prove nothing, for the rest of the run.
+    -- The job may have found this value expired, and so have seen the row as missing. Writing the
+    -- same value again is then a real change. The job does not track which keys that affects, so it
+    -- distrusts the whole input for the rest of the run.
     if past.has_deadline then input.may_differ_from_file = true end
 
     local precedes_record = past.offset < record.offset

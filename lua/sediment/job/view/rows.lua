@@ -22,6 +22,7 @@ local rows = {}
 --- record has caused the change
 
 -- Stores what the last call has produced. It lists the row's failure, or ends an earlier one.
+-- `publish_in` says when the groups that this changes are published; see ledger.lua.
 local function store_last_call(view, publish_in)
   local call = view.call
   if call.failure or view.failure_count > 0 then
@@ -51,6 +52,7 @@ local function update_all_keys(view, change, old_facts)
     if view.has_groups then
       groups.note_change(view, key, group_change)
     else
+      -- The facts omit the key of a map, so the view is asked too.
       local is_stray = not (new_keys[key] or view:accounts_for(key))
       if is_stray then view.out:set(key, nil) end
       unfinished_readers.note_change(view, key, change.cause)
@@ -82,7 +84,7 @@ function rows.change(view, change)
   store_last_call(view, ledger.PUBLISH_IN_COMMIT)
 end
 
---- Applies the deletion of a row as a change, in case the job has skipped its record. That is
+--- Applies the deletion of a row as a change, in case a start has skipped its record. That is
 --- needed only after an edit, when a visit might keep the row's results.
 ---@param view sediment.view
 ---@param id string
@@ -107,25 +109,32 @@ local function finish_visit(view, publish_in)
   store_last_call(view, publish_in)
 end
 
---- Visits a row. In two cases that counts as a change instead: if the row has a deferred change
---- waiting, and if no view is being rebuilt, as when a starting job retries its failures.
----@param view sediment.view
----@param id string
----@param publish_in sediment.view.publish_in
-function rows.visit(view, id, publish_in)
-  local deferred = view.scans[memo.DEFERRED] and view.memo:get(memo.DEFERRED .. id)
-  if deferred or not view.job.is_building then
-    local cause = deferred == memo.TENTATIVE and "tentative change" or "change"
+-- In two cases a visit counts as a change instead: if the row has a deferred change waiting, and if
+-- no view is being rebuilt, as when a starting job retries its failures.
+local function visit(view, id, publish_in)
+  local deferred_mark = view.scans[memo.DEFERRED] and view.memo:get(memo.DEFERRED .. id)
+  if deferred_mark or not view.job.is_building then
+    local cause = deferred_mark == memo.TENTATIVE and "tentative change" or "change"
     return rows.change(view, { id = id, cause = cause })
   end
   view.call:run(id, view.from:read(id))
   finish_visit(view, publish_in)
 end
 
+--- Visits a row for a pass, whose phase `groups` will publish any group that this changes.
+---@param view sediment.view
+---@param id string
+function rows.visit_in_pass(view, id) return visit(view, id, ledger.PUBLISH_IN_PASS) end
+
+--- Visits a single row. The next commit publishes any group that this changes.
+---@param view sediment.view
+---@param id string
+function rows.visit_outside_pass(view, id) return visit(view, id, ledger.PUBLISH_IN_COMMIT) end
+
 -- Returns the index of the last row that it has visited.
 local function visit_some(view, page, first, length)
   if not page_visits.can_begin(view, page, first) then
-    rows.visit(view, page[first], ledger.PUBLISH_IN_PASS)
+    rows.visit_in_pass(view, page[first])
     return first
   end
   local last, outcome = page_visits.visit(view, page, first, length)
@@ -154,7 +163,7 @@ end
 ---@param suffix string of a key with the prefix memo.FAILED
 function rows.retry(view, suffix)
   local what, key = failures.parse(suffix)
-  if what == "row" then return rows.visit(view, key, ledger.PUBLISH_IN_COMMIT) end
+  if what == "row" then return rows.visit_outside_pass(view, key) end
   if what == "group" then return groups.publish(view, key, "visit") end
   failures.clear(view, suffix) -- No release writes such a key.
 end

@@ -8,9 +8,9 @@ local scans = require "sediment.job.view.scans"
 
 local unfinished_readers = {}
 
--- In the job's very first build, the readers are empty, and so have nothing to update. An edit or
--- old positions to resume at can exist only after an earlier build.
-local function may_have_results(job)
+-- Readers have results to update only after an earlier build. Each of these three conditions shows
+-- that there was one.
+local function may_readers_have_results(job)
   return job.was_complete or job.edit ~= nil or job.has_resumed_positions
 end
 
@@ -19,7 +19,7 @@ end
 ---@param key string
 ---@param cause sediment.view.cause
 function unfinished_readers.note_change(view, key, cause)
-  if view.has_unfinished_reader and may_have_results(view.job) then
+  if view.has_unfinished_reader and may_readers_have_results(view.job) then
     scans.add_key(view, memo.CHANGED, key, cause)
   end
 end

@@ -3,7 +3,8 @@
 --
 --  * A failure that would cost a result is blamed on the edit, and the old result stays
 --    (invariant 2).
---  * A result is removed only in the final pass, and only if the edit has not failed (invariant 3).
+--  * A result is removed only if the edit has not failed, and no further pass is requested. A row
+--    loses all of its results only once all rows have been tried (invariant 3).
 --
 -- Whenever an old result stays, another pass is requested, which decides again.
 local errors = require "sediment.base.errors"
@@ -24,7 +25,7 @@ local visit_outcome = {}
 ---@field failure_name string from failures.of_row or failures.of_group
 ---@field failure? string the error, if the call has failed
 ---@field loses_result boolean the new results lack one of the old ones
----@field loses_all_results? boolean the row would also have no key in the view any more
+---@field loses_all_results? boolean the row loses a result, and has no own key left
 
 -- ---- deciding ----
 
@@ -50,7 +51,8 @@ end
 -- Whether a view of an earlier script, which had that input, may be this view under an old name.
 local function may_be_renamed_view(view, old_input)
   if old_input == view.from.name then return true end
-  -- The input may be a view that the edit has renamed too. The job then no longer reads its name.
+  -- If this view reads another view, the edit may have renamed that one too. `old_input` is then no
+  -- longer an input of the job.
   return view.call.reads_views and not view.job.inputs[old_input]
 end
 
@@ -81,11 +83,11 @@ local function describe_failed_visit(view, visit)
 end
 
 local function may_remove_results(view)
-  local is_final_pass = not passes.has_next_pass(view)
-  return is_final_pass and not failed_edit.is_in_view_or_earlier(view)
+  return not passes.has_next_pass(view) and not failed_edit.is_in_view_or_earlier(view)
 end
 
--- Returns a fact for each entry or group that the row had before the call, and has no longer.
+-- Returns a fact for each entry or group that the row had before the call, and has no longer. Only
+-- their keys matter, so a group gets the fact of an entry too.
 local function find_lost_facts(view, old_facts)
   local new_facts = view.ledger:results()
   if old_facts == new_facts or old_facts == "" then return "" end
@@ -162,8 +164,8 @@ local function for_edited_row(view, lost_facts)
   if view.has_groups and not view.call.failure then return "replace" end
 
   local visit = describe_row_visit(view, lost_facts)
-  -- The edit may still fail on a later row, so this row must not be removed yet. With another pass
-  -- requested, this one is not the final pass, and for_visit keeps the row.
+  -- The edit may still fail on a later row, so this row must not be removed yet. Once another pass
+  -- is requested, for_visit keeps the row.
   if visit.loses_all_results and not passes.has_tried_all_rows(view) then
     passes.request_next_pass(view)
   end
@@ -173,7 +175,8 @@ local function for_edited_row(view, lost_facts)
 end
 
 --- Decides the visit of the last call's row, in any view that is being rebuilt. After
---- "replace", the caller lists the row's failure, or ends an earlier one.
+--- "replace", the caller lists the row's failure, or ends an earlier one. It does no harm if
+--- that has been done here already.
 ---@param view sediment.view
 ---@param old_facts string
 ---@return sediment.view.outcome

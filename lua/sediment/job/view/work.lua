@@ -13,6 +13,7 @@ local states = require "sediment.job.view.states"
 local topics = require "sediment.job.view.topics"
 local versions = require "sediment.job.view.versions"
 
+-- The first makes sure that a commit follows within the usual interval.
 local schedule_commit, commit_now = schedule.note_change, schedule.commit
 
 local work = {}
@@ -44,10 +45,10 @@ end
 local function take_scan_slice(job, scan)
   local run = job.run
   if needs_commit_first(scan) then commit_now(run) end
-  -- Each record can add keys to the list CHANGED, so its scan must not fall behind. Its slice gets
-  -- all the time until the job must return to its host.
+  -- Each record can add keys to the list CHANGED, so its scan must not fall behind. A slice usually
+  -- ends at `pause_at`, but this one gets all the time until the job must return to its host.
   if scan.prefix == memo.CHANGED then run.pause_at = run.return_at end
-  schedule_commit(run)
+  schedule_commit(run) -- A commit above has cleared the schedule.
   scan.turn = job.slice_count
   changes.take_slice(scan)
   if not states.has_work(job) then commit_now(run) end
@@ -84,7 +85,7 @@ local function poll(job)
   if newly_ready_inputs > 0 then schedule_commit(run) end
   -- `sediment run` starts background maintenance only once it has caught up with its inputs. Rows
   -- expire before that too, so the job removes them itself.
-  local delays_maintenance = run.host.on_caught_up ~= nil
+  local delays_maintenance = run.host.on_caught_up ~= nil -- Only that host has this hook.
   if delays_maintenance then topics.sweep_expired(run.script, run.options) end
 end
 
@@ -102,17 +103,17 @@ function work.end_step(job, step)
   check_log_starts(job)
   if job.run.now() >= job.poll_at then poll(job) end
 
+  job.is_waiting = false
   -- The job also reads its own views, and a slice can write more to them than a step reads. So the
   -- next slice waits until those records are read.
-  job.is_waiting = false
   if states.has_work(job) and not job.has_unread_view_records then take_slice(job) end
   job.has_unread_view_records = false -- records.lua finds that out anew in each step.
 
   if not step.has_read then commit.request_if_inconsistent(job) end
   commit.schedule_writes(job)
 
-  local is_done = conclusions.advance(job) == "drawn" and not job.busy_view
-  return not is_done
+  local has_caught_up = conclusions.advance(job) == "caught up"
+  return not has_caught_up or job.busy_view ~= nil
 end
 
 return work
