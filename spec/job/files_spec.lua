@@ -227,6 +227,22 @@ describe("a script file of store:job", function()
     assert.equal("123", exported())
   end)
 
+  it("commits no record whose buffer a tick has closed right after it", function()
+    fill_disk()
+    local fields = [[on_record = function(r)
+        out:write(r.value)
+        local until_s = os.clock() + 0.003 -- The next tick is due by then.
+        while os.clock() < until_s do end
+        OUT = OUT or "written"
+      end,
+      tick_ms = 1, on_tick = function()
+        if OUT ~= "written" then return end
+        OUT = "rotated" out:close() os.remove(PATH) out = io.open(PATH, 'a')
+      end]]
+    assert(start(write("local out = io.open(PATH, 'a')", fields)):wait(60000))
+    assert.equal("123", exported())
+  end)
+
   it("notices a failed close in a hot on_batch", function()
     for n = 4, 400 do assert(input:append(nil, tostring(n))) end
     fill_disk()

@@ -7,6 +7,8 @@ function file_failure.of_write(reason)
   return "cannot write to a file that the script opened: " .. tostring(reason)
 end
 
+file_failure.EARLIER_WRITE = file_failure.of_write "an earlier write has failed"
+
 --- Takes the results of a failed `close` after the first.
 ---@param reason any
 ---@param status any

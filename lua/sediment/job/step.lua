@@ -97,7 +97,7 @@ local function handle(run, span)
   local at, failure =
     run.call(buffer, first, last, run.script.handler, run.on_record, run.state, topic, p)
   run.calling = nil
-  if run.space then failure = nil end -- That was schedule.lack_space, and the record was not begun.
+  if run.has_put_off_record then failure, run.has_put_off_record = nil, false end
   if failure and run.host.check_failed_record then run.host.check_failed_record(failure) end
   if not failure then schedule.make_room(run) end
   local is_transient = failure and run.script:is_transient(failure, run.record_began)

@@ -53,7 +53,7 @@ end
 --- then waits.
 ---@param run sediment.job.run
 function schedule.lack_space(run)
-  run.space = "lacking"
+  run.space, run.has_put_off_record = "lacking", true
   error("the disk of the script's files is full", 0)
 end
 

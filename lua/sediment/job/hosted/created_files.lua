@@ -30,14 +30,14 @@ local function is_empty(path)
 end
 
 --- A file stays if the script keeps it open, as in a global. The workers then inherit it.
----@param files sediment.job.files
-function CreatedFiles:end_check(files)
+---@param opened sediment.job.opened_files
+function CreatedFiles:end_check(opened)
   local paths = assert(self.paths)
   self.paths = nil
   if not next(paths) then return end
   collectgarbage() -- This closes the files that the script has not kept.
   for path in pairs(paths) do
-    if not files:has_open(path) and is_empty(path) then os.remove(core.real_path(path)) end
+    if not opened:has_open(path) and is_empty(path) then os.remove(core.real_path(path)) end
   end
 end
 

@@ -3,6 +3,7 @@
 local Scheduler = require "sediment.scheduler"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
+local file_buffers = require "sediment.job.hosted.file_buffers"
 
 local SLICE_MS = 4
 
@@ -38,11 +39,11 @@ end
 
 local function watch_files(host, files)
   function host.flush_output() return files:flush(host.notify) end
-  function host.find_full_disk() return files:find_full_disk() end
+  function host.find_full_disk() return file_buffers.find_full_disk(files.opened) end
   function host.make_room() return files:make_room() end
   function host.watch_files(...) return files:watch_records(...) end
   function host.check_failed_record(message) files:check_failed_record(message) end
-  function host.check_files() files:check_all() end
+  function host.check_files() file_buffers.check(files.opened) end
   function host.has_lost_output() return files:has_failed() end
   function host.begin_call() files:begin_call() end
   function host.end_call(has_failed) return files:end_call(has_failed) end

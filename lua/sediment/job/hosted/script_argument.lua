@@ -2,12 +2,14 @@
 -- sediment.job_script has checked.
 local CreatedFiles = require "sediment.job.hosted.created_files"
 local Files = require "sediment.job.hosted.files"
+local OpenedFiles = require "sediment.job.hosted.opened_files"
 local Scheduler = require "sediment.scheduler"
 local ScriptFile = require "sediment.job.script_file"
 local check = require "sediment.base.check"
 local cluster_configs = require "sediment.topic.cluster_configs"
 local core = require "sediment.core"
 local declared = require "sediment.job.declared"
+local file_buffers = require "sediment.job.hosted.file_buffers"
 local job_script = require "sediment.job.script"
 local script_io = require "sediment.job.hosted.script_io"
 local usage = require "sediment.base.usage"
@@ -22,6 +24,7 @@ local NO_CHECKPOINTS = "job: saving a checkpoint would block the scheduler; keep
 ---@class sediment.job_script
 ---@field path string
 ---@field file sediment.job.script_file
+---@field opened sediment.job.opened_files
 ---@field created sediment.job.created_files
 local Compiled = { __name = "sediment.job_script" }
 
@@ -32,12 +35,12 @@ local function compile(path)
   local file, message, code = ScriptFile.compile(path)
   if not file then return nil, message, code end
   path = core.real_path(path) or path
-  local program_io, files, created = rawget(_G, "io"), Files.new(path), CreatedFiles.new()
+  local program_io, opened, created = rawget(_G, "io"), OpenedFiles.of(path), CreatedFiles.new()
   if type(program_io) == "table" then
-    file:set_library("io", script_io.new(program_io, files, created))
+    file:set_library("io", script_io.new(program_io, opened, created))
   end
-  files:add_chunk(file.main)
-  return (setmetatable({ path = path, file = file, created = created }, Compiled))
+  opened:add_chunk(file.main)
+  return (setmetatable({ path = path, file = file, opened = opened, created = created }, Compiled))
 end
 
 local function new_script(given, chunk, read_configs, version)
@@ -61,7 +64,7 @@ local function take_table(given, chunk, read_configs, version)
 end
 
 local function take_compiled(compiled, read_configs)
-  local file, files = compiled.file, Files.new(compiled.path)
+  local file, files = compiled.file, Files.new(compiled.opened)
   local given, why = file:evaluate()
   if not given then return nil, why, "script" end
   local script = take_table(given, file.chunk, read_configs, file.version)
@@ -132,11 +135,10 @@ function script_argument.check(path, scheduler)
   end
   local compiled, message, code = compile(path)
   if not compiled then return nil, message, code end
-  local files = Files.new(compiled.path)
   compiled.created:begin_check()
   message, code = find_problem(compiled.file, scheduler)
-  files:flush() -- Each forked worker would write its copy of a buffer.
-  compiled.created:end_check(files)
+  file_buffers.flush(compiled.opened) -- Each forked worker would write its copy of a buffer.
+  compiled.created:end_check(compiled.opened)
   if message then return nil, message, code end
   return compiled
 end

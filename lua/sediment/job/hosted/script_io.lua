@@ -1,5 +1,5 @@
--- The `io` of a script file of store:job. It reports the files that the script opens to files.lua,
--- so the program's own `io` and files stay untouched.
+-- The `io` of a script file of store:job. It adds what the script opens to opened_files.lua, so
+-- the program's own `io` and files stay untouched.
 local script_io = {}
 
 local default_output = io.output
@@ -7,52 +7,52 @@ local default_output = io.output
 -- By name: given a function of the program's `io`, each returns the script's.
 local WRAPPERS = {}
 
-function WRAPPERS.open(files, open, created)
+function WRAPPERS.open(opened, open, created)
   return function(...)
     local path, mode = ...
-    if type(mode) == "string" and mode:find "^w" then files:note_truncation() end
+    if type(mode) == "string" and mode:find "^w" then opened.truncates = true end
     if type(mode) == "string" and mode:find "^[wa]" then created:note_output(path) end
-    return files:add(path, mode, open(...))
+    return opened:add(path, mode, open(...))
   end
 end
 
-function WRAPPERS.popen(files, popen)
+function WRAPPERS.popen(opened, popen)
   return function(...)
     local mode = select(2, ...)
-    if mode == "w" then files:note_truncation() end -- The command may be `gzip > FILE`.
-    return files:add(nil, mode, popen(...))
+    if mode == "w" then opened.truncates = true end -- The command may be `gzip > FILE`.
+    return opened:add(nil, mode, popen(...))
   end
 end
 
-function WRAPPERS.output(files, output, created)
+function WRAPPERS.output(opened, output, created)
   return function(...)
     if type((...)) ~= "string" then return output(...) end
-    files:note_truncation()
+    opened.truncates = true
     created:note_output((...))
-    return files:add((...), "w", output(...))
+    return opened:add((...), "w", output(...))
   end
 end
 
-function WRAPPERS.close(files, close)
+function WRAPPERS.close(opened, close)
   return function(...)
     local file = select("#", ...) == 0 and default_output() or ...
-    if files:is_watched(file) then return file:close() end
+    if opened.watched[file] then return file:close() end
     return close(...)
   end
 end
 
 --- Returns the script's `io`, which forwards to the program's. Its metatable has `__pairs`.
 ---@param original table
----@param files sediment.job.files
+---@param opened sediment.job.opened_files
 ---@param created sediment.job.created_files
 ---@return table
-function script_io.new(original, files, created)
+function script_io.new(original, opened, created)
   local wrapped, wrappers, originals = {}, {}, setmetatable({}, { __mode = "k" })
   local function index(_, name)
     local value = original[name]
     if not (WRAPPERS[name] and value) then return value end
     if wrapped[name] ~= value then
-      wrapped[name], wrappers[name] = value, WRAPPERS[name](files, value, created)
+      wrapped[name], wrappers[name] = value, WRAPPERS[name](opened, value, created)
       originals[wrappers[name]] = value
     end
     return wrappers[name]

@@ -1,0 +1,159 @@
+-- The files that a script file of store:job has opened. Its own `io` (script_io.lua) adds them.
+--
+-- They are listed by the script's path, because it may keep one in a global, and so use a file that
+-- sediment.job_script or another of its jobs has opened. Most of the lists are weak.
+local close_watch = require "sediment.job.hosted.close_watch"
+local file_failure = require "sediment.base.file_failure"
+
+local io_type, jit = io.type, package.loaded.jit
+local TRACKED_MAX = 16 -- Each tracked file is checked before each record.
+
+---@alias sediment.job.buffer_level "empty"|"filled"|"half full"
+
+---@class sediment.job.opened_files
+---@field is_writable table<file*, boolean> by each file
+---@field paths table<file*, string> as the script has given them to io.open; a pipe has none
+---@field has_outputs? boolean the script has ever opened a file for writing
+---@field truncates? boolean it has opened an output that a new run might empty
+---@field failures integer how often output was lost
+---@field last_failure? string
+---@field chunks table<function, true> the script, each time that it was loaded
+---@field is_interpreted? boolean LuaJIT must not compile those
+---
+--- For file_buffers.lua:
+---@field tracked table<file*, sediment.job.buffer_level> as of the last check of each
+---@field has_lost_output table<file*, true> since the last flush
+---@field has_dropped_own_output? boolean a call of the script has, since the last flush
+---@field is_deleted table<file*, true> those that had no name when a flush failed
+---@field is_waiting table<file*, true> those whose buffers wait for disk space
+---
+--- For `on_batch`:
+---@field callers table<sediment.job.files, true> the jobs that are in such a call
+---@field watched table<file*, true> the outputs and pipes, during those calls
+---@field has_opened? boolean the script has opened a file since the last call began
+local OpenedFiles = {}
+OpenedFiles.__index = OpenedFiles
+
+---@type table<string, sediment.job.opened_files>
+local by_script = {}
+
+local function weak_set() return setmetatable({}, { __mode = "k" }) end
+
+---@param path string the script's, without links
+---@return sediment.job.opened_files
+function OpenedFiles.of(path)
+  by_script[path] = by_script[path] or setmetatable({
+    is_writable = weak_set(),
+    paths = weak_set(),
+    failures = 0,
+    chunks = weak_set(),
+    tracked = weak_set(),
+    has_lost_output = weak_set(),
+    is_deleted = weak_set(),
+    is_waiting = {},
+    callers = weak_set(),
+    watched = weak_set(),
+  }, OpenedFiles)
+  return by_script[path]
+end
+
+---@param message string
+function OpenedFiles:note_failure(message)
+  self.failures, self.last_failure = self.failures + 1, message
+end
+
+-- ---- the compiler ----
+
+-- Code that LuaJIT has compiled repeats a write or a flush that has failed, and sees only the
+-- second result, which is success. It also bypasses close_watch.lua.
+local function disable_compiler(self)
+  if self.is_interpreted or not jit then return end
+  self.is_interpreted = true
+  for chunk in pairs(self.chunks) do jit.off(chunk, true) end
+end
+
+--- Notes that the script has been loaded. It is interpreted once any of its files is checked.
+---@param chunk function
+function OpenedFiles:add_chunk(chunk)
+  self.chunks[chunk] = true
+  if self.is_interpreted then jit.off(chunk, true) end
+end
+
+-- ---- calls of on_batch ----
+
+local function watch(self, file)
+  local is_pipe = self.paths[file] == nil
+  if self.watched[file] or not (self.is_writable[file] or is_pipe) then return end
+  self.watched[file] = true
+  disable_compiler(self)
+  close_watch.start(file, function(has_failed_write, is_closed, reason, status)
+    if not self.watched[file] then return end
+    if has_failed_write then self:note_failure(file_failure.EARLIER_WRITE) end
+    if not is_closed then self:note_failure(file_failure.of_close(reason, status)) end
+  end)
+end
+
+--- From now on, a failed `close` of an output or a pipe is noted as a failure.
+function OpenedFiles:start_watching()
+  self.has_opened = false
+  for file in pairs(self.is_writable) do
+    if io_type(file) == "file" then watch(self, file) end
+  end
+end
+
+--- Returns whether one of the watched files is still open.
+---@return boolean
+function OpenedFiles:stop_watching()
+  local has_open_file = false
+  for file in pairs(self.watched) do
+    close_watch.stop(file)
+    if io_type(file) == "file" then has_open_file = true end
+  end
+  self.watched = weak_set()
+  return has_open_file
+end
+
+-- ---- opening and closing ----
+
+local function track(self, file)
+  local count = 0
+  for other in pairs(self.tracked) do
+    if io_type(other) == "file" then count = count + 1 else self.tracked[other] = nil end
+  end
+  if count < TRACKED_MAX then self.tracked[file] = "empty" end
+  self.has_outputs = true
+  disable_compiler(self)
+end
+
+--- Notes a file that the script has opened, and passes the results of opening it through.
+---@param path? string nil for a pipe
+---@param mode any
+---@param file any
+---@return any ...
+function OpenedFiles:add(path, mode, file, ...)
+  if io_type(file) ~= "file" then return file, ... end
+  local is_writable = type(mode) == "string" and mode:find "[wa+]" ~= nil
+  self.paths[file], self.is_writable[file] = path, is_writable
+  self.has_opened = true
+  if is_writable then track(self, file) end
+  if next(self.callers) then watch(self, file) end
+  return file, ...
+end
+
+--- Whether the script still has a file of that name open.
+---@param path string
+---@return boolean
+function OpenedFiles:has_open(path)
+  for file, opened_path in pairs(self.paths) do
+    if opened_path == path and io_type(file) == "file" then return true end
+  end
+  return false
+end
+
+--- Call it at the end of a run. An operator may have deleted a file to make space, but it keeps
+--- that space until it is closed.
+function OpenedFiles:close_deleted()
+  for file in pairs(self.is_deleted) do pcall(file.close, file) end
+end
+
+return OpenedFiles
