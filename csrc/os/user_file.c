@@ -67,19 +67,33 @@ static bool lacks_reader(int fd, const struct stat *info) {
   return S_ISFIFO(info->st_mode) && poll(&state, 1, 0) > 0 && (state.revents & POLLERR);
 }
 
+static bool has_name(const struct stat *opened, const char *path) {
+  struct stat named;
+  return stat(path, &named) == 0 && named.st_dev == opened->st_dev &&
+         named.st_ino == opened->st_ino;
+}
+
 int sdm_user_file_check_write(int fd, const char *path, size_t size) {
-  struct stat opened, named;
+  struct stat opened;
   if (fstat(fd, &opened) != 0) return 0;
   int error = 0;
   if (lacks_space(fd, &opened, size)) error = ENOSPC;
   if (lacks_reader(fd, &opened)) error = EPIPE;
-  if (!error || stat(path, &named) != 0) return 0;
-  return named.st_dev == opened.st_dev && named.st_ino == opened.st_ino ? error : 0;
+  if (!error || has_name(&opened, path)) return error;
+  return sdm_user_file_reopen(fd, path) ? sdm_user_file_check_write(fd, path, size) : 0;
 }
 
-bool sdm_user_file_is_deleted(int fd) {
-  struct stat info;
-  return fstat(fd, &info) == 0 && info.st_nlink == 0;
+bool sdm_user_file_reopen(int fd, const char *path) {
+  struct stat opened;
+  int flags = fcntl(fd, F_GETFL);
+  bool is_write_only = flags >= 0 && (flags & O_ACCMODE) == O_WRONLY;
+  if (!is_write_only || fstat(fd, &opened) != 0 || has_name(&opened, path)) return false;
+  int create = S_ISFIFO(opened.st_mode) ? 0 : O_CREAT;
+  int fresh = open(path, O_WRONLY | O_APPEND | O_NONBLOCK | O_CLOEXEC | create, 0666);
+  if (fresh < 0) return false;
+  bool is_replaced = fcntl(fresh, F_SETFL, O_APPEND) == 0 && dup2(fresh, fd) >= 0;
+  close(fresh);
+  return is_replaced;
 }
 
 int sdm_user_directory_open(const char *path) {

@@ -101,7 +101,7 @@ describe("a script file of store:job", function()
 
   it("repeats its records after a failed flush", function()
     fill_disk()
-    local job = start(write("local out = io.open(PATH, 'a')", EXPORT))
+    local job = start(write("local out = io.open(PATH, 'a+')", EXPORT))
     assert.matches("cannot write to a file that the script opened", await_retry(job))
     assert.equal(0, committed())
     free_disk()
@@ -131,7 +131,8 @@ describe("a script file of store:job", function()
   end
 
   -- The file that the script has open is full, but no longer has that name, so no wait can help.
-  local LOST_FILE = "local out = io.open(PATH, '%s') os.remove(PATH)"
+  -- The job does not reopen it, because the script could read it.
+  local LOST_FILE = "local out = io.open(PATH, '%s+') os.remove(PATH)"
 
   it("stops after a failed flush if a new run would empty its file", function()
     fill_disk()
@@ -319,6 +320,41 @@ describe("a script file of store:job", function()
     assert.same({ 1, 0, "retrying" }, { rawget(_G, "OUT"), committed(), job:stats().state })
   end)
 
+  for title, script in pairs {
+    ["with a buffer"] = { mode = "w", fields = EXPORT },
+    ["with a line buffer"] = { mode = "w", buffer = "line",
+      fields = "on_record = function(r) out:write(r.value, '\\n') end" },
+    ["that it flushes"] = { mode = "a",
+      fields = "on_record = function(r) out:write(r.value) assert(out:flush()) end" },
+    ["without a buffer"] = { mode = "a", buffer = "no",
+      fields = "on_record = function(r) assert(out:write(r.value)) end" },
+    ["in on_batch"] = { mode = "a",
+      fields = "on_batch = function(rs) for _, r in ipairs(rs) do out:write(r.value) end end" },
+  } do
+    it("continues in a new file once a full one is deleted, " .. title, function()
+      fill_disk()
+      local opening = "OUT = OUT or io.open(PATH, '%s') local out = OUT out:setvbuf '%s'"
+      local job = start(write(opening:format(script.mode, script.buffer or "full"), script.fields))
+      await_retry(job)
+      free_disk()
+      assert(job:wait(60000))
+      assert.equal("123", (exported():gsub("\n", "")))
+    end)
+  end
+
+  for _, hook in ipairs { "on_tick", "on_commit" } do
+    it("has " .. hook .. " retried if its asserted close has met a full disk", function()
+      fill_disk()
+      local fields = [[on_record = function() end, %s %s = function()
+        local out = io.open(PATH, 'a') out:write "x" assert(out:close()) end]]
+      local job = start(write("", fields:format(hook == "on_tick" and "tick_ms = 1," or "", hook)))
+      assert.matches("No space", await_retry(job))
+      free_disk()
+      repeat assert(job:run(5)) until job:stats().state == "running" and committed() == 3
+      assert.matches("^x+$", exported())
+    end)
+  end
+
   it("keeps its buffer while a FIFO has no reader", function()
     local fifo = directory .. "out"
     assert.equal(0, disk.run(("mkfifo '%s'"):format(fifo)))
@@ -354,7 +390,7 @@ describe("a script file of store:job", function()
     fill_disk()
     local rotate = [[on_record = function(r) out:write(r.value)
       if r.offset == 1 then assert(out:close()) out = io.open(PATH, 'a') end end]]
-    local top_level = "local out = io.open(PATH, 'a') OUT = OUT or os.remove(PATH)"
+    local top_level = "local out = io.open(PATH, 'a+') OUT = OUT or os.remove(PATH)"
     assert(start(write(top_level, rotate)):wait(60000))
     assert.equal("123", exported())
   end)

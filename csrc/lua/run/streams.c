@@ -22,7 +22,14 @@ static FILE *open_stream(lua_State *L, int index) {
 
 static const char HALF_FULL[] = "half full";
 
+/* What one record may write through a line buffer without the risk of a full disk. */
+enum { LINE_ROOM = 2048 };
+
+static bool has_line_buffer(FILE *stream) { return __flbf(stream) && __fwritable(stream); }
+
+/* The next line flushes a line buffer, so that needs the same check as one that is half full. */
 static const char *buffer_level(FILE *stream) {
+  if (has_line_buffer(stream)) return HALF_FULL;
   size_t size = __fpending(stream);
   if (size == 0) return "empty";
   return 2 * size < __fbufsize(stream) ? "filled" : HALF_FULL;
@@ -64,16 +71,24 @@ static int have_streams_changed(lua_State *L) {
   return 1;
 }
 
-/* core.flush_stream(file) -> if that has failed, a message, and whether the file is deleted */
-static int flush_stream(lua_State *L) {
-  FILE *stream = open_stream(L, 1);
-  if (!stream || fflush(stream) == 0) return 0;
-  int error = errno;
-  clearerr(stream);
-  bool is_deleted = sdm_user_file_is_deleted(fileno(stream));
+static int push_error(lua_State *L, int error) {
+  if (!error) return 0;
   lua_pushstring(L, strerror(error));
-  lua_pushboolean(L, is_deleted);
-  return 2;
+  return 1;
+}
+
+/* core.flush_stream(file, path or nil) -> a message if that has failed. If the buffer does not fit,
+** it is dropped as a whole, so that the file does not end within a record. */
+static int flush_stream(lua_State *L) {
+  const char *path = luaL_optstring(L, 2, NULL);
+  FILE *stream = open_stream(L, 1);
+  if (!stream) return 0;
+  size_t size = __fpending(stream);
+  int error = path && size > 0 ? sdm_user_file_check_write(fileno(stream), path, size) : 0;
+  if (error) __fpurge(stream);
+  if (fflush(stream) != 0) error = errno;
+  clearerr(stream);
+  return push_error(L, error);
 }
 
 /* core.check_stream_space(file, path, more bytes)
@@ -82,19 +97,24 @@ static int check_stream_space(lua_State *L) {
   const char *path = luaL_checkstring(L, 2);
   size_t more = (size_t)luaL_checkinteger(L, 3);
   FILE *stream = open_stream(L, 1);
-  size_t size = stream ? __fpending(stream) + more : 0;
-  int error = size > 0 ? sdm_user_file_check_write(fileno(stream), path, size) : 0;
-  if (!error) return 0;
-  lua_pushstring(L, strerror(error));
-  return 1;
+  if (!stream) return 0;
+  size_t size = __fpending(stream) + more + (has_line_buffer(stream) ? LINE_ROOM : 0);
+  return push_error(L, size > 0 ? sdm_user_file_check_write(fileno(stream), path, size) : 0);
+}
+
+/* core.reopen_stream(file, path); see sdm_user_file_reopen */
+static int reopen_stream(lua_State *L) {
+  const char *path = luaL_checkstring(L, 2);
+  FILE *stream = open_stream(L, 1);
+  if (stream) sdm_user_file_reopen(fileno(stream), path);
+  return 0;
 }
 
 /* core.take_enospc() -> its message, if the last call that has failed lacked disk space */
 static int take_enospc(lua_State *L) {
   if (errno != ENOSPC) return 0;
   errno = 0;
-  lua_pushstring(L, strerror(ENOSPC));
-  return 1;
+  return push_error(L, ENOSPC);
 }
 
 #if LUA_VERSION_NUM >= 503
@@ -159,6 +179,7 @@ const luaL_Reg sdml_streams_functions[] = {
     {"have_streams_changed", have_streams_changed},
     {"flush_stream", flush_stream},
     {"check_stream_space", check_stream_space},
+    {"reopen_stream", reopen_stream},
     {"take_enospc", take_enospc},
 #if LUA_VERSION_NUM >= 503
     {"watch_close", watch_close},

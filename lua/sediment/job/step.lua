@@ -98,7 +98,6 @@ local function handle(run, span)
     run.call(buffer, first, last, run.script.handler, run.on_record, run.state, topic, p)
   run.calling = nil
   if run.has_put_off_record then failure, run.has_put_off_record = nil, false end
-  if failure and run.host.check_failed_record then run.host.check_failed_record(failure) end
   if not failure then schedule.make_room(run) end
   local is_transient = failure and run.script:is_transient(failure, run.record_began)
   local output_failure = run.host.output_failure()

@@ -2,6 +2,10 @@
 --
 -- A write that fails drops the file's buffer, with the output of earlier records. So between two
 -- records, the job flushes a buffer before it can overflow, or waits if its disk has no space.
+--
+-- An operator may delete or move a file to make space. The open file would keep that space, and
+-- could never be written again. So if a file that cannot be written has lost its name, the job
+-- opens that name in its place. The script keeps its handle, and the buffer.
 local core = require "sediment.core"
 local file_failure = require "sediment.base.file_failure"
 
@@ -20,6 +24,7 @@ local function check_file(opened, file)
   local old_level = opened.tracked[file]
   if old_level then opened.tracked[file] = level end
   if not has_failed then return end
+  if opened.paths[file] then core.reopen_stream(file, opened.paths[file]) end
   if opened.watched[file] then return opened:note_failure(file_failure.EARLIER_WRITE) end
   if not opened.is_writable[file] or buffer_mode == "no" then return end
   if old_level == "empty" and buffer_mode == "full" then
@@ -33,8 +38,7 @@ end
 local function flush_file(opened, file)
   check_file(opened, file)
   if not opened.is_writable[file] then return end
-  local reason, is_deleted = core.flush_stream(file)
-  if is_deleted then opened.is_deleted[file] = true end
+  local reason = core.flush_stream(file, opened.paths[file])
   if reason then opened:note_failure(file_failure.of_write(reason)) end
   if opened.tracked[file] then opened.tracked[file] = "empty" end
   opened.has_lost_output[file], opened.is_waiting[file] = nil, nil
@@ -92,7 +96,7 @@ function file_buffers.check(opened)
   end
 end
 
---- Call it after a record has failed on a full disk. It may have closed a file in vain.
+--- Call it after a call of the script has failed on a full disk. It may have closed a file in vain.
 ---@param opened sediment.job.opened_files
 function file_buffers.check_closed(opened)
   for file, level in pairs(opened.tracked) do

@@ -25,7 +25,7 @@ end
 ---@return boolean
 function Files:has_failed() return self.opened.failures > self.known_failures end
 
--- ---- records ----
+-- ---- calls of the script ----
 
 --- Call it between two records. Returns false if the job must wait for disk space, or has lost
 --- output, so that further records would only be repeated.
@@ -45,10 +45,10 @@ function Files:watch_records(on_record, on_full_disk)
   end
 end
 
---- Call it right after a record has failed. If the script has raised the error of a full disk, that
---- failure is transient, unless a new run would empty a file.
+--- Call it right after a function of the script has failed. If that has raised the error of a full
+--- disk, the failure is transient, unless a new run would empty a file.
 ---@param message string
-function Files:check_failed_record(message)
+function Files:check_failed_call(message)
   local opened, reason = self.opened, core.take_enospc()
   local had_dropped_own_output = opened.has_dropped_own_output
   file_buffers.check(opened)

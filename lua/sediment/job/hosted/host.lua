@@ -42,7 +42,6 @@ local function watch_files(host, files)
   function host.find_full_disk() return file_buffers.find_full_disk(files.opened) end
   function host.make_room() return files:make_room() end
   function host.watch_files(...) return files:watch_records(...) end
-  function host.check_failed_record(message) files:check_failed_record(message) end
   function host.check_files() file_buffers.check(files.opened) end
   function host.has_lost_output() return files:has_failed() end
   function host.begin_call() files:begin_call() end

@@ -24,7 +24,6 @@ local TRACKED_MAX = 16 -- Each tracked file is checked before each record.
 ---@field tracked table<file*, sediment.job.buffer_level> as of the last check of each
 ---@field has_lost_output table<file*, true> since the last flush
 ---@field has_dropped_own_output? boolean a call of the script has, since the last flush
----@field is_deleted table<file*, true> those that had no name when a flush failed
 ---@field is_waiting table<file*, true> those whose buffers wait for disk space
 ---
 --- For `on_batch`:
@@ -49,7 +48,6 @@ function OpenedFiles.of(path)
     chunks = weak_set(),
     tracked = weak_set(),
     has_lost_output = weak_set(),
-    is_deleted = weak_set(),
     is_waiting = {},
     callers = weak_set(),
     watched = weak_set(),
@@ -113,7 +111,7 @@ function OpenedFiles:stop_watching()
   return has_open_file
 end
 
--- ---- opening and closing ----
+-- ---- opening ----
 
 local function track(self, file)
   local count = 0
@@ -148,12 +146,6 @@ function OpenedFiles:has_open(path)
     if opened_path == path and io_type(file) == "file" then return true end
   end
   return false
-end
-
---- Call it at the end of a run. An operator may have deleted a file to make space, but it keeps
---- that space until it is closed.
-function OpenedFiles:close_deleted()
-  for file in pairs(self.is_deleted) do pcall(file.close, file) end
 end
 
 return OpenedFiles

@@ -70,9 +70,11 @@ local function take_compiled(compiled, read_configs)
   local script = take_table(given, file.chunk, read_configs, file.version)
   script.files = files
   function script.reload()
-    local fresh, problem = file:evaluate()
-    if not fresh then return nil, problem end
-    return new_script(fresh, file.chunk, read_configs, file.version)
+    local returned, failure = file:evaluate()
+    if not returned then return nil, failure end
+    local fresh, problem = new_script(returned, file.chunk, read_configs, file.version)
+    if fresh then fresh.files = files end
+    return fresh, problem
   end
   return script
 end
