@@ -35,7 +35,7 @@ local function open_map(store, name)
   return errors.must(core.map_open(topic))
 end
 
-local function has_file(map) return map:count() ~= nil end
+local function has_file(map) return type((map:count())) == "number" end
 
 local function build(job, map)
   local progress = {}
