@@ -18,7 +18,11 @@ if pkg-config --exists 'libcurl >= 7.88' libcrypto expat; then rocks="$rocks sed
 fail() { echo "$*"; exit 1; }
 
 # argparse comes from the system, so that the check needs no network.
-install_rock() { luarocks --lua-version "$abi" --tree "$prefix" install --deps-mode=none "$@"; }
+install_rock() {
+    # For version 5.1, LuaRocks looks only for the headers of Lua 5.1, which may not be installed.
+    [ "$abi" != 5.1 ] || set -- "$@" LUA_INCDIR="$(pkg-config --variable=includedir luajit)"
+    luarocks --lua-version "$abi" --tree "$prefix" install --deps-mode=none "$@"
+}
 
 install_from_rock() {
     make -s -C "$root" rock ROCK_DIR="$work/rocks"
