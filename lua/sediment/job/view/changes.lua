@@ -102,7 +102,7 @@ function changes.take_slice(scan)
     return scans.advance(scan, nil)
   end
   local range = { kv = view.memo.kv, prefix = prefix, after = scan.after }
-  local after = pages.visit_keys(view.job, range, function(suffix)
+  local after = pages.visit_keys(view, range, function(_, suffix)
     handle_listed_key(view, prefix, suffix, scan.cause)
   end)
   scans.advance(scan, after)

@@ -69,13 +69,13 @@ function pages.visit_slice(job, range, visit)
 end
 
 --- The same, but it calls `visit` with each suffix.
----@param job sediment.view.job
+---@param view sediment.view
 ---@param range sediment.view.range
----@param visit fun(suffix: string)
+---@param visit fun(view: sediment.view, suffix: string)
 ---@return string? after
-function pages.visit_keys(job, range, visit)
-  return pages.visit_slice(job, range, function(page, index)
-    visit(page[index])
+function pages.visit_keys(view, range, visit)
+  return pages.visit_slice(view.job, range, function(page, index)
+    visit(view, page[index])
     return index
   end)
 end

@@ -13,13 +13,7 @@ local summary = require "sediment.job.view.summary"
 ---@type table<string, fun(view: sediment.view, after?: string): string?>
 local phases = {}
 
--- Calls `visit(view, suffix)` for each key of the slice.
-local function visit_keys(view, range, visit)
-  return pages.visit_slice(view.job, range, function(page, index)
-    visit(view, page[index])
-    return index
-  end)
-end
+local visit_keys = pages.visit_keys
 
 --- Calls the function for each row of the input.
 function phases.rows(view, after)
