@@ -73,14 +73,14 @@ static bool has_name(const struct stat *opened, const char *path) {
          named.st_ino == opened->st_ino;
 }
 
-int sdm_user_file_check_write(int fd, const char *path, size_t size) {
+int sdm_user_file_prepare_write(int fd, const char *path, size_t size) {
   struct stat opened;
   if (fstat(fd, &opened) != 0) return 0;
   int error = 0;
   if (lacks_space(fd, &opened, size)) error = ENOSPC;
   if (lacks_reader(fd, &opened)) error = EPIPE;
   if (!error || has_name(&opened, path)) return error;
-  return sdm_user_file_reopen(fd, path) ? sdm_user_file_check_write(fd, path, size) : 0;
+  return sdm_user_file_reopen(fd, path) ? sdm_user_file_prepare_write(fd, path, size) : 0;
 }
 
 bool sdm_user_file_reopen(int fd, const char *path) {

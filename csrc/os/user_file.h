@@ -22,7 +22,7 @@ bool sdm_user_file_matches(int directory, const char *name, size_t size, struct 
 /* Returns ENOSPC if appending this many bytes would fail for lack of space, EPIPE for a FIFO
 ** without a reader, or 0. If such a file no longer has that path, it is reopened first. If that is
 ** not possible, it returns 0, since no wait would help. */
-int sdm_user_file_check_write(int fd, const char *path, size_t size);
+int sdm_user_file_prepare_write(int fd, const char *path, size_t size);
 
 /* If a write-only file no longer has that path, this opens the path in its place, for appending.
 ** Returns whether it has. */

@@ -84,7 +84,7 @@ static int flush_stream(lua_State *L) {
   FILE *stream = open_stream(L, 1);
   if (!stream) return 0;
   size_t size = __fpending(stream);
-  int error = path && size > 0 ? sdm_user_file_check_write(fileno(stream), path, size) : 0;
+  int error = path && size > 0 ? sdm_user_file_prepare_write(fileno(stream), path, size) : 0;
   if (error) __fpurge(stream);
   if (fflush(stream) != 0) error = errno;
   clearerr(stream);
@@ -99,7 +99,7 @@ static int check_stream_space(lua_State *L) {
   FILE *stream = open_stream(L, 1);
   if (!stream) return 0;
   size_t size = __fpending(stream) + more + (has_line_buffer(stream) ? LINE_ROOM : 0);
-  return push_error(L, size > 0 ? sdm_user_file_check_write(fileno(stream), path, size) : 0);
+  return push_error(L, size > 0 ? sdm_user_file_prepare_write(fileno(stream), path, size) : 0);
 }
 
 /* core.reopen_stream(file, path); see sdm_user_file_reopen */
