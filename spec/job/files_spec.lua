@@ -130,6 +130,33 @@ describe("a script file of store:job", function()
     end)
   end
 
+  for title, fields in pairs { ["without state"] = "", ["with tables"] = "tables = { n = {} }," } do
+    it("has a job " .. title .. " call on_commit once while it waits", function()
+      fill_disk()
+      local hook = ", on_commit = function() OUT = OUT + 1 end"
+      local job = start(write("OUT = 0 local out = io.open(PATH, 'a')", fields .. EXPORT .. hook))
+      await_retry(job)
+      assert(job:run(300))
+      assert.same({ 1, 0, "retrying" }, { rawget(_G, "OUT"), committed(), job:stats().state })
+      free_disk()
+      assert(job:wait(60000))
+      assert.equal("123", exported())
+    end)
+
+    for action, code in pairs {
+      ["frees the disk"] = "OUT = os.remove(PATH)",
+      ["handles a failed flush"] = "if not out:flush() then OUT = os.remove(PATH) end",
+      ["closes the full file"] = "out:close() OUT = os.remove(PATH) out = io.open(PATH, 'a')",
+    } do
+      it("has a job " .. title .. " continue if on_commit " .. action, function()
+        fill_disk()
+        local hook = (", on_commit = function() if not OUT then %s end end"):format(code)
+        assert(start(write("local out = io.open(PATH, 'a')", fields .. EXPORT .. hook)):wait(60000))
+        assert.same({ "123", 3 }, { exported(), committed() })
+      end)
+    end
+  end
+
   -- The file that the script has open is full, but no longer has that name, so no wait can help.
   -- The job does not reopen it, because the script could read it.
   local LOST_FILE = "local out = io.open(PATH, '%s+') os.remove(PATH)"
@@ -284,12 +311,56 @@ describe("a script file of store:job", function()
     assert.equal("replaced", rawget(_G, "OUT"))
   end)
 
-  it("continues with a warning after a failure of its own flush", function()
-    fill_disk()
-    local export = "on_record = function(r) out:write(r.value) out:flush() end"
-    local stats = assert(fixture.drain(write("local out = io.open(PATH, 'a')", export)))
-    assert.same({ 3, 1 }, { committed(), #stats.warnings })
-    assert.matches("the job commits its record", stats.warnings[1])
+  for call, code in pairs {
+    flush = "out:write(r.value) out:flush()",
+    close = "local f = io.open(PATH, 'a') f:write(r.value) f:close()",
+  } do
+    local export = "on_record = function(r) " .. code .. " end"
+
+    it("continues with a warning after a failure of its own " .. call, function()
+      fill_disk()
+      local stats = assert(fixture.drain(write("local out = io.open(PATH, 'a')", export)))
+      assert.same({ 3, 1 }, { committed(), #stats.warnings })
+      assert.matches("the job commits its record", stats.warnings[1])
+    end)
+
+    it("gets no warning after a successful " .. call, function()
+      local stats = assert(fixture.drain(write("local out = io.open(PATH, 'a')", export)))
+      assert.same({ "123", {} }, { exported(), stats.warnings })
+    end)
+  end
+
+  describe("with views", function()
+    local function build()
+      local rows = assert(store:kv("rows", { format = "json" }))
+      for n = 1, 3 do assert(rows:put("k" .. n, n)) end
+      disk.write(directory .. "v.lua", ([[local out = io.open(%q, "a")
+        local function copy(row) out:write(row) return row end
+        local views = { copy = { from = "rows", map = copy } }
+        return { group = "g", format = "json", views = views }]])
+        :format(directory .. "out"))
+      local job = start(directory .. "v.lua")
+      assert(job:wait(60000))
+      assert.equal(3, store:kv("copy", { format = "json" }):get "k3")
+      return job:stats().warnings
+    end
+
+    it("has its file flushed", function() assert.same({ {}, 3 }, { build(), #exported() }) end)
+
+    it("builds them with a warning if its file is full", function()
+      fill_disk()
+      assert.matches("No space.*the views continue$", table.concat(build(), "\n"))
+    end)
+  end)
+
+  it("has the files that it has dropped collected once descriptors run out", function()
+    for n = 4, 300 do assert(input:append(nil, "x")) end
+    local script = write("collectgarbage 'stop'", [[on_record = function(r)
+      local out = assert(io.open(PATH, 'a')) out:write(r.value) out:flush() end]])
+    disk.write(directory .. "app.lua", ([[local store = assert(require("sediment").open %q)
+      assert(assert(store:job %q):wait())]]):format(fixture.path, script))
+    assert.equal(0, disk.run(("ulimit -n 128; %s '%sapp.lua'"):format(disk.lua(), directory)))
+    assert.equal(300, #exported())
   end)
 
   it("closes the files that a failed call of on_batch has dropped", function()

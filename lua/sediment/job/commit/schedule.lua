@@ -96,7 +96,6 @@ function schedule.write_out(run, is_last)
 end
 
 local function call_on_commit(run)
-  require_space_if_intact(run) -- Each attempt would otherwise call it again.
   local function hook() schedule.call_hook(run, "on_commit", run.script_store) end
   if run.output then run.output:flush(hook) else hook() end
   schedule.note_change(run)
@@ -108,7 +107,10 @@ end
 function schedule.commit(run, is_last)
   run.unfinished = schedule.commit
   if run.shipment and not run.shipment:send() then return false end
-  if run.script.on_commit and (run.changed or is_last) then call_on_commit(run) end
+  if run.script.on_commit and (run.changed or is_last) then
+    require_space_if_intact(run) -- Each attempt would otherwise call it again.
+    call_on_commit(run)
+  end
   schedule.write_out(run, is_last)
   if run.in_hand then
     committer.commit(run, run.handled)
@@ -147,7 +149,7 @@ end
 -- A late tick is not made up for.
 local function tick(run)
   local every, now = run.script.tick_ms, run.now()
-  run.unfinished = tick
+  run.unfinished, run.is_at_rest = tick, nil
   committer.tick(run, function()
     schedule.call_hook(run, "on_tick", run.host.clock.wall_ms())
     schedule.note_change(run)
@@ -156,12 +158,24 @@ local function tick(run)
   if run.tick_at <= now then run.tick_at = now + every end
 end
 
+-- `on_commit` may free the disk, or handle the failure of its own flush. It may also drop a buffer,
+-- which only a new run can write again.
+local function is_on_commit_due_in_wait(run)
+  if run.has_called_hook_in_wait or not run.host.can_repeat_output() then return false end
+  return run.script.on_commit and run.script.commit_every and run.changed and find_full_disk(run)
+end
+
 --- Begins a step after the disk was found full. Ticks continue, since they may free it.
 ---@param run sediment.job.run
 function schedule.await_space(run)
   run.space = "lacking"
   if run.tick_at and run.now() >= run.tick_at then tick(run) end
+  if is_on_commit_due_in_wait(run) then
+    run.has_called_hook_in_wait = true
+    call_on_commit(run)
+  end
   schedule.require_space(run)
+  run.has_called_hook_in_wait = false
   if run.host.has_lost_output() then must(run.host.flush_output()) end -- This ends the run.
 end
 

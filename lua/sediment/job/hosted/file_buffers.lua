@@ -23,6 +23,7 @@ local function check_file(opened, file)
   local has_failed, level, buffer_mode = core.take_stream_error(file)
   local old_level = opened.tracked[file]
   if old_level then opened.tracked[file] = level end
+  if opened.opened_on_full_disk == file then opened.opened_on_full_disk = nil end
   if not has_failed then return end
   if opened.paths[file] then core.reopen_stream(file, opened.paths[file]) end
   if opened.watched[file] then return opened:note_failure(file_failure.EARLIER_WRITE) end
@@ -110,6 +111,8 @@ function file_buffers.flush(opened)
   for file in pairs(opened.is_writable) do
     if io_type(file) == "file" then flush_file(opened, file) end
   end
+  if opened.opened_on_full_disk then opened.has_dropped_own_output = true end
+  opened.opened_on_full_disk = nil
 end
 
 --- Returns a message if the disk has no space for the buffer of a file. A flush would then drop

@@ -5,7 +5,8 @@ local file_buffers = require "sediment.job.hosted.file_buffers"
 local transient = require "sediment.base.transient"
 
 local OWN_OUTPUT_DROPPED = "a write to a file that the script opened has failed, and the job " ..
-  "commits its record; assert each write and flush"
+  "commits its record; assert each write, flush and close"
+local VIEWS_CONTINUE = "; the views continue"
 local NO_RETRY = '; the job would retry if the script opened its files in the mode "a"'
 
 ---@class sediment.job.files
@@ -53,6 +54,7 @@ function Files:check_failed_call(message)
   local had_dropped_own_output = opened.has_dropped_own_output
   file_buffers.check(opened)
   opened.has_dropped_own_output = had_dropped_own_output -- The script has noticed this failure.
+  opened.opened_on_full_disk = nil
 
   local is_due_to_full_disk = reason and message:find(reason, 1, true)
   if not is_due_to_full_disk then return end
@@ -62,6 +64,11 @@ end
 
 -- ---- commits ----
 
+local function warn_once(self, notify, message)
+  if not self.has_warned then notify(message, "warning") end
+  self.has_warned = true
+end
+
 --- Once a flush has failed, it fails until `forget_failures`. A failure is transient, unless a new
 --- run would empty a file that has committed output.
 ---@param notify sediment.notify
@@ -70,10 +77,7 @@ function Files:flush(notify)
   local opened = self.opened
   file_buffers.flush(opened)
   local commits_all_the_same = opened.has_dropped_own_output and not self:has_failed()
-  if commits_all_the_same and not self.has_warned then
-    self.has_warned = true
-    notify(OWN_OUTPUT_DROPPED, "warning")
-  end
+  if commits_all_the_same then warn_once(self, notify, OWN_OUTPUT_DROPPED) end
   opened.has_dropped_own_output = false
   if not self:has_failed() then return true end
   if opened.truncates then return nil, opened.last_failure .. NO_RETRY, "io" end
@@ -88,6 +92,16 @@ function Files:forget_failures()
   local failure = self:has_failed() and self.opened.last_failure or nil
   self.known_failures = self.opened.failures
   return failure
+end
+
+--- Replaces `flush` in a job with views. Its functions are not called for each record, so its
+--- files are no export, and their failure must not hold up the views.
+---@param notify sediment.notify
+---@return true
+function Files:flush_logs(notify)
+  local failure = self:forget_failures()
+  if failure then warn_once(self, notify, failure .. VIEWS_CONTINUE) end
+  return true
 end
 
 -- ---- on_batch ----

@@ -37,13 +37,18 @@ local function check_appends(host, appends, other_appends)
   function host.has_failed_append() return appends and appends:has_failed() end
 end
 
-local function watch_files(host, files)
+local function watch_files(host, files, has_views)
+  if has_views then
+    function host.flush_output() return files:flush_logs(host.notify) end
+    return
+  end
   function host.flush_output() return files:flush(host.notify) end
   function host.find_full_disk() return file_buffers.find_full_disk(files.opened) end
   function host.make_room() return files:make_room() end
   function host.watch_files(...) return files:watch_records(...) end
   function host.check_files() file_buffers.check(files.opened) end
   function host.has_lost_output() return files:has_failed() end
+  function host.can_repeat_output() return not files.opened.truncates end
   function host.begin_call() files:begin_call() end
   function host.end_call(has_failed) return files:end_call(has_failed) end
 end
@@ -64,7 +69,7 @@ return function(engine)
     progress = function() return NO_PROGRESS end, outlives_failed_edit = true,
   }
   check_appends(host, appends, engine.other_appends)
-  if engine.files then watch_files(host, engine.files) end
+  if engine.files then watch_files(host, engine.files, engine.script.views) end
   if scheduler ~= Scheduler.blocking then host.slice_ms, host.pace = SLICE_MS, new_pace(engine) end
   return host
 end

@@ -3,6 +3,7 @@
 -- They are listed by the script's path, because it may keep one in a global, and so use a file that
 -- sediment.job_script or another of its jobs has opened. Most of the lists are weak.
 local close_watch = require "sediment.job.hosted.close_watch"
+local core = require "sediment.core"
 local file_failure = require "sediment.base.file_failure"
 
 local io_type, jit = io.type, package.loaded.jit
@@ -24,6 +25,7 @@ local TRACKED_MAX = 16 -- Each tracked file is checked before each record.
 ---@field tracked table<file*, sediment.job.buffer_level> as of the last check of each
 ---@field has_lost_output table<file*, true> since the last flush
 ---@field has_dropped_own_output? boolean a call of the script has, since the last flush
+---@field opened_on_full_disk? file* until its first check, which misses it if it is closed by then
 ---@field is_waiting table<file*, true> those whose buffers wait for disk space
 ---
 --- For `on_batch`:
@@ -123,6 +125,12 @@ local function track(self, file)
   disable_compiler(self)
 end
 
+-- Outside `on_batch`, the job does not learn whether a `close` has failed.
+local function note_full_disk(self, file, path)
+  if self.opened_on_full_disk or next(self.callers) or type(path) ~= "string" then return end
+  if core.check_stream_space(file, path, 1) then self.opened_on_full_disk = file end
+end
+
 --- Notes a file that the script has opened, and passes the results of opening it through.
 ---@param path? string nil for a pipe
 ---@param mode any
@@ -133,7 +141,10 @@ function OpenedFiles:add(path, mode, file, ...)
   local is_writable = type(mode) == "string" and mode:find "[wa+]" ~= nil
   self.paths[file], self.is_writable[file] = path, is_writable
   self.has_opened = true
-  if is_writable then track(self, file) end
+  if is_writable then
+    track(self, file)
+    note_full_disk(self, file, path)
+  end
   if next(self.callers) then watch(self, file) end
   return file, ...
 end

@@ -3,6 +3,16 @@
 local script_io = {}
 
 local default_output = io.output
+local ENFILE, EMFILE = 23, 24
+
+-- A script may leave its files to the collector, which does not know that descriptors are scarce.
+-- So this returns the results of `open`, or else calls it again after a collection.
+local function retry_open(open, path, mode, ...)
+  local file, _, number = ...
+  if file or (number ~= EMFILE and number ~= ENFILE) then return ... end
+  collectgarbage()
+  return open(path, mode)
+end
 
 -- By name: given a function of the program's `io`, each returns the script's.
 local WRAPPERS = {}
@@ -12,7 +22,7 @@ function WRAPPERS.open(opened, open, created)
     local path, mode = ...
     if type(mode) == "string" and mode:find "^w" then opened.truncates = true end
     if type(mode) == "string" and mode:find "^[wa]" then created:note_output(path) end
-    return opened:add(path, mode, open(...))
+    return opened:add(path, mode, retry_open(open, path, mode, open(...)))
   end
 end
 
