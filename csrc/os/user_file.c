@@ -80,20 +80,30 @@ int sdm_user_file_prepare_write(int fd, const char *path, size_t size) {
   if (lacks_space(fd, &opened, size)) error = ENOSPC;
   if (lacks_reader(fd, &opened)) error = EPIPE;
   if (!error || has_name(&opened, path)) return error;
-  return sdm_user_file_reopen(fd, path) ? sdm_user_file_prepare_write(fd, path, size) : 0;
+  /* The owner of a readable file may need its contents, so it must see a write fail first. */
+  bool is_write_only = (fcntl(fd, F_GETFL) & O_ACCMODE) == O_WRONLY;
+  if (!is_write_only || !sdm_user_file_reopen(fd, path)) return 0;
+  return sdm_user_file_prepare_write(fd, path, size);
 }
 
-bool sdm_user_file_reopen(int fd, const char *path) {
-  struct stat opened;
-  int flags = fcntl(fd, F_GETFL);
-  bool is_write_only = flags >= 0 && (flags & O_ACCMODE) == O_WRONLY;
-  if (!is_write_only || fstat(fd, &opened) != 0 || has_name(&opened, path)) return false;
-  int create = S_ISFIFO(opened.st_mode) ? 0 : O_CREAT;
-  int fresh = open(path, O_WRONLY | O_APPEND | O_NONBLOCK | O_CLOEXEC | create, 0666);
+static bool open_in_place(int fd, const char *path, int flags) {
+  int fresh = open(path, flags | O_APPEND | O_NONBLOCK | O_CLOEXEC, 0666);
   if (fresh < 0) return false;
   bool is_replaced = fcntl(fresh, F_SETFL, O_APPEND) == 0 && dup2(fresh, fd) >= 0;
   close(fresh);
   return is_replaced;
+}
+
+bool sdm_user_file_reopen(int fd, const char *path) {
+  struct stat opened;
+  int flags = fcntl(fd, F_GETFL), mode = flags & O_ACCMODE;
+  bool is_output = flags >= 0 && (mode == O_WRONLY || (flags & O_APPEND));
+  if (!is_output || fstat(fd, &opened) != 0 || has_name(&opened, path)) return false;
+  if (open_in_place(fd, path, S_ISFIFO(opened.st_mode) ? mode : mode | O_CREAT)) return true;
+  /* A deleted file keeps the space that its successor may need. Writes must still fail. */
+  bool is_deleted = S_ISREG(opened.st_mode) && opened.st_nlink == 0;
+  if (is_deleted) open_in_place(fd, "/dev/full", O_WRONLY);
+  return false;
 }
 
 int sdm_user_directory_open(const char *path) {

@@ -20,12 +20,12 @@ int64_t sdm_user_file_changed_ms(const char *path);
 bool sdm_user_file_matches(int directory, const char *name, size_t size, struct timespec modified);
 
 /* Returns ENOSPC if appending this many bytes would fail for lack of space, EPIPE for a FIFO
-** without a reader, or 0. If such a file no longer has that path, it is reopened first. If that is
-** not possible, it returns 0, since no wait would help. */
+** without a reader, or 0. If such a file no longer has that path, a write-only one is reopened
+** first. Otherwise it returns 0, since no wait would help. */
 int sdm_user_file_prepare_write(int fd, const char *path, size_t size);
 
-/* If a write-only file no longer has that path, this opens the path in its place, for appending.
-** Returns whether it has. */
+/* If a file that is write-only or appends no longer has that path, this opens the path in its
+** place, for appending. Returns whether it has. A deleted file is released in either case. */
 bool sdm_user_file_reopen(int fd, const char *path);
 
 /* Returns a descriptor for sdm_user_file_matches, or -1, in which no file matches. */

@@ -1,11 +1,13 @@
--- Fills the file system at DIRECTORY with a job's export, moves that away, and checks both parts.
---     export.lua DIRECTORY
+-- Fills the file system at DIRECTORY with a job's export, moves that or its directory away, and
+-- checks both parts.
+--     export.lua MODE file|directory DIRECTORY
 local disk = require "disk"
 local sediment = require "sediment"
 
-local root = arg[1]
+local mode, moved, root = arg[1], arg[2], arg[3]
 local COUNT, FREE_KB = 4000, 200
-local path, beside = root .. "/export", root .. ".beside"
+local directory, beside = root .. "/exports", root .. ".beside"
+local path = directory .. "/export"
 require("sediment.scheduler").blocking.host.log = function() end
 
 assert(disk.run(("mkdir '%s'"):format(beside)) == 0)
@@ -16,14 +18,17 @@ local fill = "cd '%s'; dd if=/dev/zero of=filler bs=4k 2> /dev/null; truncate -s
 assert(disk.run(fill:format(root, FREE_KB)) == 0)
 
 -- The global keeps each run's file from the collector, as compiled code can.
-disk.write(beside .. "/job.lua", ([[local out = assert(io.open(%q, "a"))
+disk.write(beside .. "/job.lua", ([[os.execute "mkdir -p %s"
+  local out = assert(io.open(%q, %q))
   FILES = FILES or {}
   table.insert(FILES, out)
   return { group = "g", topics = { "in" },
-    on_record = function(record) assert(out:write(record.value, "\n")) end }]]):format(path))
+    on_record = function(record) assert(out:write(record.value, "\n")) end }]])
+  :format(directory, path, mode))
 local job = assert(store:job(beside .. "/job.lua"))
 repeat assert(job:run(1)) until job:stats().state == "retrying"
 assert(disk.run(("mv '%s' '%s/moved'"):format(path, beside)) == 0)
+if moved == "directory" then assert(os.remove(directory)) end
 assert(job:wait(60000))
 
 local lines = {}

@@ -75,7 +75,10 @@ for _, fs in ipairs(FILE_SYSTEMS) do
       it("blocks an export, which resumes once its file is moved away", function()
         if mountable == nil then mountable = run(fs, "true") == 0 end
         if not mountable then return pending("needs the right to mount " .. fs.name) end
-        assert.equal("nothing is lost\n", (select(2, run(fs, LUA .. " spec/full_disk/export.lua"))))
+        for _, case in ipairs { "a file", "a+ file", "a directory" } do
+          local _, output = run(fs, LUA .. " spec/full_disk/export.lua " .. case)
+          assert.equal("nothing is lost\n", output, case)
+        end
       end)
     end
 

@@ -102,11 +102,11 @@ static int check_stream_space(lua_State *L) {
   return push_error(L, size > 0 ? sdm_user_file_prepare_write(fileno(stream), path, size) : 0);
 }
 
-/* core.reopen_stream(file, path); see sdm_user_file_reopen */
+/* core.reopen_stream(file, path or nil); see sdm_user_file_reopen */
 static int reopen_stream(lua_State *L) {
-  const char *path = luaL_checkstring(L, 2);
+  const char *path = luaL_optstring(L, 2, NULL);
   FILE *stream = open_stream(L, 1);
-  if (stream) sdm_user_file_reopen(fileno(stream), path);
+  if (stream && path) sdm_user_file_reopen(fileno(stream), path);
   return 0;
 }
 

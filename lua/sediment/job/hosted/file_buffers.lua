@@ -25,7 +25,7 @@ local function check_file(opened, file)
   if old_level then opened.tracked[file] = level end
   if opened.opened_on_full_disk == file then opened.opened_on_full_disk = nil end
   if not has_failed then return end
-  if opened.paths[file] then core.reopen_stream(file, opened.paths[file]) end
+  core.reopen_stream(file, opened.paths[file])
   if opened.watched[file] then return opened:note_failure(file_failure.EARLIER_WRITE) end
   if not opened.is_writable[file] or buffer_mode == "no" then return end
   if old_level == "empty" and buffer_mode == "full" then
@@ -40,7 +40,10 @@ local function flush_file(opened, file)
   check_file(opened, file)
   if not opened.is_writable[file] then return end
   local reason = core.flush_stream(file, opened.paths[file])
-  if reason then opened:note_failure(file_failure.of_write(reason)) end
+  if reason then
+    core.reopen_stream(file, opened.paths[file])
+    opened:note_failure(file_failure.of_write(reason))
+  end
   if opened.tracked[file] then opened.tracked[file] = "empty" end
   opened.has_lost_output[file], opened.is_waiting[file] = nil, nil
 end
