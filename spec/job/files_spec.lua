@@ -1,6 +1,7 @@
 -- The files that the script of store:job writes, and scripts that sediment.job_script has checked.
 local disk = require "disk"
 local fixture = require "job.fixture"
+local scripts = require "scripts"
 local sediment = require "sediment"
 local support = require "support"
 
@@ -475,6 +476,21 @@ describe("a script file of store:job", function()
     local reading = "on_batch = function() OUT = (OUT or 0) + 1 io.open '/':read(1) end"
     assert(start(write("", reading)):wait(60000))
     assert.same({ 1, 3 }, { rawget(_G, "OUT"), committed() })
+  end)
+
+  -- nginx waits for every child of a worker. Here the kernel does, because SIGCHLD is ignored.
+  it("may read from a command in on_batch whose status its host has taken", function()
+    local script = write("", [[on_batch = function()
+      local pipe = io.popen "echo answer"
+      print(pipe:read "*l", (pipe:close()))
+    end]])
+    local program = [[local store = assert(require("sediment").open(%q))
+      assert(assert(store:topic("t", {})):append(nil, "x"))
+      assert(assert(store:job(%q)):wait(5000))]]
+    disk.write(directory .. "host.lua", program:format(directory .. "store", script))
+    local lua = os.getenv "SEDIMENT_LUA" or "lua5.4"
+    local command = ("env --ignore-signal=CHLD %s '%shost.lua' 2>&1"):format(lua, directory)
+    assert.equal("answer\tnil\n", scripts.shell(command))
   end)
 
   it("has a file checked that the collector has just closed", function()

@@ -7,6 +7,7 @@ local core = require "sediment.core"
 local file_failure = require "sediment.base.file_failure"
 
 local io_type, jit = io.type, package.loaded.jit
+local ECHILD = 10
 local TRACKED_MAX = 16 -- Each tracked file is checked before each record.
 
 ---@alias sediment.job.buffer_level "empty"|"filled"|"half full"
@@ -89,7 +90,11 @@ local function watch(self, file)
   close_watch.start(file, function(has_failed_write, is_closed, reason, status)
     if not self.watched[file] then return end
     if has_failed_write then self:note_failure(file_failure.EARLIER_WRITE) end
-    if not is_closed then self:note_failure(file_failure.of_close(reason, status)) end
+    if is_closed then return end
+    -- nginx takes the status of a command that ends before `close`, as is normal if it is read.
+    local lacks_status = status == ECHILD and reason ~= "exit" and reason ~= "signal"
+    if lacks_status and not self.is_writable[file] then return end
+    self:note_failure(file_failure.of_close(reason, status))
   end)
 end
 
