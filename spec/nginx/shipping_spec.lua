@@ -165,6 +165,16 @@ describe("the guide to shipping logs", function()
     assert.same(received "400", ids_in "rejected")
   end)
 
+  it("logs a request that nginx rejects before any location, but not /metrics", function()
+    assert.equal(200, nginx:status "/metrics")
+    assert.equal(400, nginx:status("/", "-H 'Host:'"))
+    local topic = store():topic "requests"
+    await("the entry", function() return topic:latest() > 0 end)
+    local statuses = {}
+    for _, _, value in topic:records() do statuses[#statuses + 1] = value:match '"status":(%d+)' end
+    assert.same({ "400" }, statuses)
+  end)
+
   it("keeps shipping after a reload with a broken script, in new workers too", function()
     start_receiver()
     disk.write(directory .. "shipping_job.lua", "a syntax error")
