@@ -67,23 +67,24 @@ static bool lacks_reader(int fd, const struct stat *info) {
   return S_ISFIFO(info->st_mode) && poll(&state, 1, 0) > 0 && (state.revents & POLLERR);
 }
 
-static bool has_name(const struct stat *opened, const char *path) {
-  struct stat named;
-  return stat(path, &named) == 0 && named.st_dev == opened->st_dev &&
-         named.st_ino == opened->st_ino;
-}
-
-int sdm_user_file_prepare_write(int fd, const char *path, size_t size) {
+int sdm_user_file_check_write(int fd, size_t size) {
   struct stat opened;
   if (fstat(fd, &opened) != 0) return 0;
-  int error = 0;
-  if (lacks_space(fd, &opened, size)) error = ENOSPC;
-  if (lacks_reader(fd, &opened)) error = EPIPE;
-  if (!error || has_name(&opened, path)) return error;
-  /* The owner of a readable file may need its contents, so it must see a write fail first. */
-  bool is_write_only = (fcntl(fd, F_GETFL) & O_ACCMODE) == O_WRONLY;
-  if (!is_write_only || !sdm_user_file_reopen(fd, path)) return 0;
-  return sdm_user_file_prepare_write(fd, path, size);
+  if (lacks_space(fd, &opened, size)) return ENOSPC;
+  return lacks_reader(fd, &opened) ? EPIPE : 0;
+}
+
+bool sdm_user_file_has_path(int fd, const char *path) {
+  struct stat opened, named;
+  return fstat(fd, &opened) == 0 && stat(path, &named) == 0 && named.st_dev == opened.st_dev &&
+         named.st_ino == opened.st_ino;
+}
+
+/* A file of the mode "w+" or "r+" may be its owner's scratch space. */
+static bool stat_output(int fd, struct stat *info) {
+  int flags = fcntl(fd, F_GETFL);
+  bool is_output = flags >= 0 && ((flags & O_ACCMODE) == O_WRONLY || (flags & O_APPEND));
+  return is_output && fstat(fd, info) == 0;
 }
 
 static bool open_in_place(int fd, const char *path, int flags) {
@@ -94,16 +95,18 @@ static bool open_in_place(int fd, const char *path, int flags) {
   return is_replaced;
 }
 
-bool sdm_user_file_reopen(int fd, const char *path) {
+void sdm_user_file_release(int fd) {
   struct stat opened;
-  int flags = fcntl(fd, F_GETFL), mode = flags & O_ACCMODE;
-  bool is_output = flags >= 0 && (mode == O_WRONLY || (flags & O_APPEND));
-  if (!is_output || fstat(fd, &opened) != 0 || has_name(&opened, path)) return false;
-  if (open_in_place(fd, path, S_ISFIFO(opened.st_mode) ? mode : mode | O_CREAT)) return true;
-  /* A deleted file keeps the space that its successor may need. Writes must still fail. */
-  bool is_deleted = S_ISREG(opened.st_mode) && opened.st_nlink == 0;
+  bool is_deleted = stat_output(fd, &opened) && S_ISREG(opened.st_mode) && opened.st_nlink == 0;
   if (is_deleted) open_in_place(fd, "/dev/full", O_WRONLY);
-  return false;
+}
+
+bool sdm_user_file_reopen(int fd, const char *path, bool is_readable) {
+  struct stat opened;
+  if (!stat_output(fd, &opened) || sdm_user_file_has_path(fd, path)) return false;
+  sdm_user_file_release(fd); /* Creating a file may need that space. */
+  int create = S_ISFIFO(opened.st_mode) ? 0 : O_CREAT;
+  return open_in_place(fd, path, (is_readable ? O_RDWR : O_WRONLY) | create);
 }
 
 int sdm_user_directory_open(const char *path) {

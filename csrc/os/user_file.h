@@ -20,13 +20,18 @@ int64_t sdm_user_file_changed_ms(const char *path);
 bool sdm_user_file_matches(int directory, const char *name, size_t size, struct timespec modified);
 
 /* Returns ENOSPC if appending this many bytes would fail for lack of space, EPIPE for a FIFO
-** without a reader, or 0. If such a file no longer has that path, a write-only one is reopened
-** first. Otherwise it returns 0, since no wait would help. */
-int sdm_user_file_prepare_write(int fd, const char *path, size_t size);
+** without a reader, or 0. */
+int sdm_user_file_check_write(int fd, size_t size);
 
-/* If a file that is write-only or appends no longer has that path, this opens the path in its
-** place, for appending. Returns whether it has. A deleted file is released in either case. */
-bool sdm_user_file_reopen(int fd, const char *path);
+bool sdm_user_file_has_path(int fd, const char *path);
+
+/* These two act only on an output, which is a file that is write-only or appends.
+**
+** If it has been deleted, this frees its space. Writes to the descriptor then fail with ENOSPC. */
+void sdm_user_file_release(int fd);
+
+/* If it no longer has that path, this opens the path in its place. Returns whether it has. */
+bool sdm_user_file_reopen(int fd, const char *path, bool is_readable);
 
 /* Returns a descriptor for sdm_user_file_matches, or -1, in which no file matches. */
 int sdm_user_directory_open(const char *path);

@@ -458,6 +458,20 @@ describe("a script file of store:job", function()
     end)
   end
 
+  it("commits nothing that a call has forgotten before it met a full disk", function()
+    fill_disk()
+    local once = [[on_record = function(r)
+      if seen[r.value] then return end
+      seen[r.value] = true
+      assert(out:write(r.value))
+    end]]
+    local job = start(write("local seen, out = {}, io.open(PATH, 'a') out:setvbuf 'no'", once))
+    await_retry(job)
+    free_disk()
+    assert(job:wait(60000))
+    assert.equal("123", exported())
+  end)
+
   it("repeats the earlier records after an asserted close has dropped their output", function()
     fill_disk()
     local rotate = [[on_record = function(r) out:write(r.value)
@@ -488,8 +502,7 @@ describe("a script file of store:job", function()
       assert(assert(store:topic("t", {})):append(nil, "x"))
       assert(assert(store:job(%q)):wait(5000))]]
     disk.write(directory .. "host.lua", program:format(directory .. "store", script))
-    local lua = os.getenv "SEDIMENT_LUA" or "lua5.4"
-    local command = ("env --ignore-signal=CHLD %s '%shost.lua' 2>&1"):format(lua, directory)
+    local command = ("env --ignore-signal=CHLD %s '%shost.lua' 2>&1"):format(disk.lua(), directory)
     assert.equal("answer\tnil\n", scripts.shell(command))
   end)
 

@@ -29,6 +29,14 @@ local BACKLOGS = rawget(_G, "jit") and {
   "windows 2000 competitor", "tables 2000 new",
 }
 
+-- Arguments of spec/full_disk/export.lua.
+local EXPORTS = {
+  "buffered a file", "buffered a+ file", "buffered a directory", "buffered a all",
+  "buffered a+ all", "buffered w all", "unbuffered a file", "unbuffered a directory",
+  "unbuffered a+ all", "global a all", "collecting a file", "collecting a all", "batches a file",
+  "batches a+ all",
+}
+
 local function run(fs, command)
   local dir = support.path()
   local mount = "mount -t tmpfs -o size=32m tmpfs disk"
@@ -72,14 +80,14 @@ for _, fs in ipairs(FILE_SYSTEMS) do
 
     -- The case needs an exact amount of free space.
     if fs.name == "tmpfs" then
-      it("blocks an export, which resumes once its file is moved away", function()
-        if mountable == nil then mountable = run(fs, "true") == 0 end
-        if not mountable then return pending("needs the right to mount " .. fs.name) end
-        for _, case in ipairs { "a file", "a+ file", "a directory" } do
+      for _, case in ipairs(EXPORTS) do
+        it("blocks an export, which resumes once its file is moved away: " .. case, function()
+          if mountable == nil then mountable = run(fs, "true") == 0 end
+          if not mountable then return pending("needs the right to mount " .. fs.name) end
           local _, output = run(fs, LUA .. " spec/full_disk/export.lua " .. case)
-          assert.equal("nothing is lost\n", output, case)
-        end
-      end)
+          assert.equal("nothing is lost\n", output)
+        end)
+      end
     end
 
     it("blocks a job with views, which converge once there is space", function()

@@ -77,6 +77,16 @@ static int push_error(lua_State *L, int error) {
   return 1;
 }
 
+/* Returns why the stream cannot take that many bytes yet, or 0 if it can, or if no wait would help.
+** A readable file is not reopened here: its script may need the old contents, so it must fail. */
+static int prepare_write(FILE *stream, const char *path, size_t size) {
+  int fd = fileno(stream);
+  int error = sdm_user_file_check_write(fd, size);
+  if (!error || sdm_user_file_has_path(fd, path)) return error;
+  if (__freadable(stream) || !sdm_user_file_reopen(fd, path, false)) return 0;
+  return sdm_user_file_check_write(fd, size);
+}
+
 /* core.flush_stream(file, path or nil) -> a message if that has failed. If the buffer does not fit,
 ** it is dropped as a whole, so that the file does not end within a record. */
 static int flush_stream(lua_State *L) {
@@ -84,7 +94,7 @@ static int flush_stream(lua_State *L) {
   FILE *stream = open_stream(L, 1);
   if (!stream) return 0;
   size_t size = __fpending(stream);
-  int error = path && size > 0 ? sdm_user_file_prepare_write(fileno(stream), path, size) : 0;
+  int error = path && size > 0 ? prepare_write(stream, path, size) : 0;
   if (error) __fpurge(stream);
   if (fflush(stream) != 0) error = errno;
   clearerr(stream);
@@ -99,14 +109,21 @@ static int check_stream_space(lua_State *L) {
   FILE *stream = open_stream(L, 1);
   if (!stream) return 0;
   size_t size = __fpending(stream) + more + (has_line_buffer(stream) ? LINE_ROOM : 0);
-  return push_error(L, size > 0 ? sdm_user_file_prepare_write(fileno(stream), path, size) : 0);
+  return push_error(L, size > 0 ? prepare_write(stream, path, size) : 0);
 }
 
 /* core.reopen_stream(file, path or nil); see sdm_user_file_reopen */
 static int reopen_stream(lua_State *L) {
   const char *path = luaL_optstring(L, 2, NULL);
   FILE *stream = open_stream(L, 1);
-  if (stream && path) sdm_user_file_reopen(fileno(stream), path);
+  if (stream && path) sdm_user_file_reopen(fileno(stream), path, __freadable(stream));
+  return 0;
+}
+
+/* core.release_stream(file); see sdm_user_file_release */
+static int release_stream(lua_State *L) {
+  FILE *stream = open_stream(L, 1);
+  if (stream) sdm_user_file_release(fileno(stream));
   return 0;
 }
 
@@ -180,6 +197,7 @@ const luaL_Reg sdml_streams_functions[] = {
     {"flush_stream", flush_stream},
     {"check_stream_space", check_stream_space},
     {"reopen_stream", reopen_stream},
+    {"release_stream", release_stream},
     {"take_enospc", take_enospc},
 #if LUA_VERSION_NUM >= 503
     {"watch_close", watch_close},

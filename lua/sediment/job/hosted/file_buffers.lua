@@ -3,9 +3,10 @@
 -- A write that fails drops the file's buffer, with the output of earlier records. So between two
 -- records, the job flushes a buffer before it can overflow, or waits if its disk has no space.
 --
--- An operator may delete or move a file to make space. The open file would keep that space, and
--- could never be written again. So if a file that cannot be written has lost its name, the job
--- opens that name in its place. The script keeps its handle, and the buffer.
+-- An operator may delete a file to make space. The open file would keep that space, or take output
+-- that nobody can read. So after a failure or a wait, the job releases the deleted files, which
+-- makes them unwritable. And if an unwritable file has lost its name, the job opens that name in
+-- its place. The script keeps its handle, and the buffer.
 local core = require "sediment.core"
 local file_failure = require "sediment.base.file_failure"
 
@@ -53,6 +54,7 @@ local function find_lack_of_space(opened, file)
   local path, more_bytes = opened.paths[file], opened.has_lost_output[file] and 1 or 0
   local reason = path and core.check_stream_space(file, path, more_bytes)
   opened.is_waiting[file] = reason and true or nil
+  if reason then opened.was_blocked = true end
   return reason
 end
 
@@ -97,6 +99,16 @@ function file_buffers.check(opened)
       opened.is_waiting[file] = nil
       opened:note_failure(CLOSED_WITHOUT_SPACE)
     end
+  end
+end
+
+--- Call it before each step, since the files may have been deleted in the pause.
+---@param opened sediment.job.opened_files
+function file_buffers.release_deleted(opened)
+  if not opened.was_blocked then return end
+  opened.was_blocked = false
+  for file in pairs(opened.paths) do
+    if io_type(file) == "file" then core.release_stream(file) end
   end
 end
 

@@ -28,6 +28,8 @@ function Files:has_failed() return self.opened.failures > self.known_failures en
 
 -- ---- calls of the script ----
 
+function Files:begin_step() file_buffers.release_deleted(self.opened) end
+
 --- Call it between two records. Returns false if the job must wait for disk space, or has lost
 --- output, so that further records would only be repeated.
 ---@return boolean
@@ -47,7 +49,8 @@ function Files:watch_records(on_record, on_full_disk)
 end
 
 --- Call it right after a function of the script has failed. If that has raised the error of a full
---- disk, the failure is transient, unless a new run would empty a file.
+--- disk, the failure is transient, unless a new run would empty a file. It takes a new run, because
+--- the function may have discarded its text before it wrote it.
 ---@param message string
 function Files:check_failed_call(message)
   local opened, reason = self.opened, core.take_enospc()
@@ -58,8 +61,8 @@ function Files:check_failed_call(message)
 
   local is_due_to_full_disk = reason and message:find(reason, 1, true)
   if not is_due_to_full_disk then return end
-  file_buffers.check_closed(opened)
-  if not opened.truncates then transient.note(message) end
+  if opened.truncates then return file_buffers.check_closed(opened) end
+  opened:note_failure(transient.note(message))
 end
 
 -- ---- commits ----

@@ -27,6 +27,7 @@ local TRACKED_MAX = 16 -- Each tracked file is checked before each record.
 ---@field has_lost_output table<file*, true> since the last flush
 ---@field has_dropped_own_output? boolean a call of the script has, since the last flush
 ---@field opened_on_full_disk? file* until its first check, which misses it if it is closed by then
+---@field was_blocked? boolean a file has failed or waited since the last step began
 ---@field is_waiting table<file*, true> those whose buffers wait for disk space
 ---
 --- For `on_batch`:
@@ -61,6 +62,7 @@ end
 ---@param message string
 function OpenedFiles:note_failure(message)
   self.failures, self.last_failure = self.failures + 1, message
+  self.was_blocked = true
 end
 
 -- ---- the compiler ----
