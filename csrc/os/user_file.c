@@ -13,7 +13,7 @@
 
 #include "base/err.h"
 
-enum { FILE_MAX = 16 << 20 };
+enum { FILE_MAX = 16 << 20, NEARLY_FULL_BYTES = 1 << 20 };
 
 /* nginx removes HOME from the environment of its workers. */
 void sdm_user_file_path(const char *path, char *out, size_t size) {
@@ -72,6 +72,13 @@ int sdm_user_file_check_write(int fd, size_t size) {
   if (fstat(fd, &opened) != 0) return 0;
   if (lacks_space(fd, &opened, size)) return ENOSPC;
   return lacks_reader(fd, &opened) ? EPIPE : 0;
+}
+
+int64_t sdm_user_file_scarce_blocks(const char *path) {
+  struct statvfs disk;
+  if (statvfs(path, &disk) != 0 || disk.f_blocks == 0) return -1;
+  bool is_nearly_full = (uint64_t)disk.f_bavail * disk.f_frsize < NEARLY_FULL_BYTES;
+  return is_nearly_full ? (int64_t)disk.f_bfree : -1;
 }
 
 bool sdm_user_file_has_path(int fd, const char *path) {

@@ -23,6 +23,10 @@ bool sdm_user_file_matches(int directory, const char *name, size_t size, struct 
 ** without a reader, or 0. */
 int sdm_user_file_check_write(int fd, size_t size);
 
+/* The free blocks of a file's disk if that has less than 1 MiB available, or else -1. Writes to
+** ext4 and XFS fail while a few blocks are left. */
+int64_t sdm_user_file_scarce_blocks(const char *path);
+
 bool sdm_user_file_has_path(int fd, const char *path);
 
 /* These two act only on an output, which is a file that is write-only or appends.

@@ -55,6 +55,10 @@ disk.write(beside .. "/job.lua", ([[local DIRECTORY, PATH, MODE = %q, %q, %q
     script.fields))
 local job = assert(store:job(beside .. "/job.lua"))
 repeat assert(job:run(1)) until job:stats().state == "retrying"
+if kind == "collecting" then
+  assert(job:run(1000))
+  assert(#rawget(_G, "FILES") <= 2, "the records are repeated while the disk is full")
+end
 assert(disk.run(("mv '%s' '%s/moved'"):format(path, beside)) == 0)
 REMEDIES[remedy]()
 assert(job:wait(60000))

@@ -127,6 +127,14 @@ static int release_stream(lua_State *L) {
   return 0;
 }
 
+/* core.scarce_blocks(path) -> their number, or nothing; see sdm_user_file_scarce_blocks */
+static int scarce_blocks(lua_State *L) {
+  int64_t count = sdm_user_file_scarce_blocks(luaL_checkstring(L, 1));
+  if (count < 0) return 0;
+  lua_pushinteger(L, (lua_Integer)count);
+  return 1;
+}
+
 /* core.take_enospc() -> its message, if the last call that has failed lacked disk space */
 static int take_enospc(lua_State *L) {
   if (errno != ENOSPC) return 0;
@@ -198,6 +206,7 @@ const luaL_Reg sdml_streams_functions[] = {
     {"check_stream_space", check_stream_space},
     {"reopen_stream", reopen_stream},
     {"release_stream", release_stream},
+    {"scarce_blocks", scarce_blocks},
     {"take_enospc", take_enospc},
 #if LUA_VERSION_NUM >= 503
     {"watch_close", watch_close},

@@ -106,7 +106,6 @@ end
 ---@param opened sediment.job.opened_files
 function file_buffers.release_deleted(opened)
   if not opened.was_blocked then return end
-  opened.was_blocked = false
   for file in pairs(opened.paths) do
     if io_type(file) == "file" then core.release_stream(file) end
   end

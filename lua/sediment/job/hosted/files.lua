@@ -13,6 +13,8 @@ local NO_RETRY = '; the job would retry if the script opened its files in the mo
 ---@field opened sediment.job.opened_files shared with the script's other jobs
 ---@field known_failures integer those that no longer concern this job
 ---@field has_warned? boolean
+---@field full_disk? { failure: string, outputs: table<string, true> } if it ended the last run
+---@field space_of_last_run? integer as `scarce_space` had it when that run began
 local Files = {}
 Files.__index = Files
 
@@ -63,6 +65,30 @@ function Files:check_failed_call(message)
   if not is_due_to_full_disk then return end
   if opened.truncates then return file_buffers.check_closed(opened) end
   opened:note_failure(transient.note(message))
+  self.full_disk = { failure = message, outputs = opened:output_paths() }
+end
+
+-- Returns a sum that changes with the free space of each nearly full disk, or nil if there is none.
+local function scarce_space(paths)
+  local sum
+  for path in pairs(paths) do
+    local blocks = core.scarce_blocks(path)
+    if blocks then sum = (sum or 0) + blocks + 1 end
+  end
+  return sum
+end
+
+--- Call it before a run. It fails while the disks have the space with which the last run has
+--- failed, since each attempt would repeat the same records in vain.
+---@return true?, string?, string?
+function Files:check_space()
+  local full_disk = self.full_disk
+  if not full_disk then return true end
+  local space = scarce_space(full_disk.outputs)
+  local is_unchanged = space ~= nil and space == self.space_of_last_run
+  if is_unchanged then return transient.fail(full_disk.failure, "io") end
+  self.full_disk, self.space_of_last_run = nil, space
+  return true
 end
 
 -- ---- commits ----
@@ -82,6 +108,7 @@ function Files:flush(notify)
   local commits_all_the_same = opened.has_dropped_own_output and not self:has_failed()
   if commits_all_the_same then warn_once(self, notify, OWN_OUTPUT_DROPPED) end
   opened.has_dropped_own_output = false
+  opened.was_blocked = self:has_failed()
   if not self:has_failed() then return true end
   if opened.truncates then return nil, opened.last_failure .. NO_RETRY, "io" end
   return transient.fail(assert(opened.last_failure), "io")
@@ -103,6 +130,7 @@ end
 ---@return true
 function Files:flush_logs(notify)
   local failure = self:forget_failures()
+  self.opened.was_blocked = failure ~= nil
   if failure then warn_once(self, notify, failure .. VIEWS_CONTINUE) end
   return true
 end
