@@ -13,7 +13,7 @@
 
 #include "base/err.h"
 
-enum { FILE_MAX = 16 << 20, NEARLY_FULL_BYTES = 1 << 20 };
+enum { FILE_MAX = 16 << 20 };
 
 /* nginx removes HOME from the environment of its workers. */
 void sdm_user_file_path(const char *path, char *out, size_t size) {
@@ -74,24 +74,15 @@ int sdm_user_file_check_write(int fd, size_t size) {
   return lacks_reader(fd, &opened) ? EPIPE : 0;
 }
 
-int64_t sdm_user_file_scarce_blocks(const char *path) {
-  struct statvfs disk;
-  if (statvfs(path, &disk) != 0 || disk.f_blocks == 0) return -1;
-  bool is_nearly_full = (uint64_t)disk.f_bavail * disk.f_frsize < NEARLY_FULL_BYTES;
-  return is_nearly_full ? (int64_t)disk.f_bfree : -1;
-}
-
 bool sdm_user_file_has_path(int fd, const char *path) {
   struct stat opened, named;
   return fstat(fd, &opened) == 0 && stat(path, &named) == 0 && named.st_dev == opened.st_dev &&
          named.st_ino == opened.st_ino;
 }
 
-/* A file of the mode "w+" or "r+" may be its owner's scratch space. */
-static bool stat_output(int fd, struct stat *info) {
-  int flags = fcntl(fd, F_GETFL);
-  bool is_output = flags >= 0 && ((flags & O_ACCMODE) == O_WRONLY || (flags & O_APPEND));
-  return is_output && fstat(fd, info) == 0;
+bool sdm_user_file_is_deleted(int fd) {
+  struct stat opened;
+  return fstat(fd, &opened) == 0 && S_ISREG(opened.st_mode) && opened.st_nlink == 0;
 }
 
 static bool open_in_place(int fd, const char *path, int flags) {
@@ -102,16 +93,13 @@ static bool open_in_place(int fd, const char *path, int flags) {
   return is_replaced;
 }
 
-void sdm_user_file_release(int fd) {
-  struct stat opened;
-  bool is_deleted = stat_output(fd, &opened) && S_ISREG(opened.st_mode) && opened.st_nlink == 0;
-  if (is_deleted) open_in_place(fd, "/dev/full", O_WRONLY);
-}
-
 bool sdm_user_file_reopen(int fd, const char *path, bool is_readable) {
   struct stat opened;
-  if (!stat_output(fd, &opened) || sdm_user_file_has_path(fd, path)) return false;
-  sdm_user_file_release(fd); /* Creating a file may need that space. */
+  int flags = fcntl(fd, F_GETFL);
+  bool is_output = flags >= 0 && (!is_readable || (flags & O_APPEND));
+  if (!is_output || fstat(fd, &opened) != 0 || sdm_user_file_has_path(fd, path)) return false;
+  /* The new file may need the space of the deleted one. Until it exists, writes must fail. */
+  if (sdm_user_file_is_deleted(fd)) open_in_place(fd, "/dev/full", O_WRONLY);
   int create = S_ISFIFO(opened.st_mode) ? 0 : O_CREAT;
   return open_in_place(fd, path, (is_readable ? O_RDWR : O_WRONLY) | create);
 }

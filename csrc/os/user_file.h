@@ -23,18 +23,12 @@ bool sdm_user_file_matches(int directory, const char *name, size_t size, struct 
 ** without a reader, or 0. */
 int sdm_user_file_check_write(int fd, size_t size);
 
-/* The free blocks of a file's disk if that has less than 1 MiB available, or else -1. Writes to
-** ext4 and XFS fail while a few blocks are left. */
-int64_t sdm_user_file_scarce_blocks(const char *path);
-
 bool sdm_user_file_has_path(int fd, const char *path);
 
-/* These two act only on an output, which is a file that is write-only or appends.
-**
-** If it has been deleted, this frees its space. Writes to the descriptor then fail with ENOSPC. */
-void sdm_user_file_release(int fd);
+bool sdm_user_file_is_deleted(int fd);
 
-/* If it no longer has that path, this opens the path in its place. Returns whether it has. */
+/* If a file that is write-only or appends no longer has that path, this opens the path in its
+** place, for appending. Returns whether it has. A deleted file is freed in either case. */
 bool sdm_user_file_reopen(int fd, const char *path, bool is_readable);
 
 /* Returns a descriptor for sdm_user_file_matches, or -1, in which no file matches. */

@@ -11,25 +11,29 @@ require("sediment.scheduler").blocking.host.log = function() end
 
 local WRITE = [[on_record = function(record) assert(out:write(record.value, "\n")) end]]
 local SCRIPTS = {
-  buffered = { fields = WRITE },
-  unbuffered = { top_level = "out:setvbuf 'no'", fields = WRITE, has_header = true },
-  global = { top_level = "out:setvbuf 'no'", fields = WRITE, is_global = true },
-  collecting = { top_level = "out:setvbuf 'no' local lines = {}", has_header = true, fields = [[
-    on_record = function(record) table.insert(lines, record.value .. "\n") end,
-    on_commit = function()
-      local text = table.concat(lines)
-      lines = {}
-      assert(out:write(text))
-    end]] },
+  records = { fields = WRITE },
   batches = { fields = [[on_batch = function(records)
     for _, record in ipairs(records) do out:write(record.value, "\n") end
   end]] },
+  -- The space of the idle file is needed too. The scratch file must keep its contents.
+  others = { fields = WRITE .. [[, on_done = function()
+      assert(idle:write "again")
+      assert(scratch:seek "set" and scratch:read "*a" == "kept", "the scratch file is empty")
+    end]],
+    top_level = [[local idle, scratch = io.open(PATH .. ".idle", "a"), io.open(PATH .. "~", "a+")
+      idle:setvbuf "no"
+      assert(idle:write(("."):rep(150000)) and scratch:write "kept" and scratch:flush())
+      os.remove(PATH .. "~")]] },
 }
 
 -- Each follows the move of the export.
 local REMEDIES = {
   file = function() end,
   directory = function() assert(os.remove(directory)) end,
+  idle = function()
+    assert(os.remove(path .. ".idle"))
+    assert(disk.run(("truncate -s -150K '%s/filler'"):format(root)) == 0)
+  end,
   all = function() assert(os.remove(root .. "/filler")) end,
 }
 
@@ -44,29 +48,22 @@ assert(disk.run(fill:format(root, FREE_KB)) == 0)
 local script = SCRIPTS[kind]
 disk.write(beside .. "/job.lua", ([[local DIRECTORY, PATH, MODE = %q, %q, %q
   os.execute("mkdir -p " .. DIRECTORY)
-  local is_new = not os.rename(PATH, PATH)
+  local out = assert(io.open(PATH, MODE))
   FILES = FILES or {}
-  local out = %s assert(io.open(PATH, MODE))
   table.insert(FILES, out)
   %s
-  if is_new then assert(out:write "header\n") end
   return { group = "g", topics = { "in" }, %s }]])
-  :format(directory, path, mode, script.is_global and "FILES[1] or" or "", script.top_level or "",
-    script.fields))
+  :format(directory, path, mode, script.top_level or "", script.fields))
 local job = assert(store:job(beside .. "/job.lua"))
 repeat assert(job:run(1)) until job:stats().state == "retrying"
-if kind == "collecting" then
-  assert(job:run(1000))
-  assert(#rawget(_G, "FILES") <= 2, "the records are repeated while the disk is full")
-end
 assert(disk.run(("mv '%s' '%s/moved'"):format(path, beside)) == 0)
 REMEDIES[remedy]()
 assert(job:wait(60000))
+assert(job:close())
 
 local lines = {}
 for _, part in ipairs { disk.read(beside .. "/moved"), disk.read(path) } do
-  assert(part:find "^header\n" or not script.has_header, "a header is missing")
-  for line in part:gsub("^header\n", ""):gmatch "(.-)\n" do
+  for line in part:gmatch "(.-)\n" do
     lines[assert(#line == 79 and tonumber(line), "a line is cut")] = true
   end
 end

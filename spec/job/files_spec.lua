@@ -396,10 +396,6 @@ describe("a script file of store:job", function()
     ["with a buffer"] = { mode = "w", fields = EXPORT },
     ["with a line buffer"] = { mode = "w", buffer = "line",
       fields = "on_record = function(r) out:write(r.value, '\\n') end" },
-    ["that it flushes"] = { mode = "a",
-      fields = "on_record = function(r) out:write(r.value) assert(out:flush()) end" },
-    ["without a buffer"] = { mode = "a", buffer = "no",
-      fields = "on_record = function(r) assert(out:write(r.value)) end" },
     ["in on_batch"] = { mode = "a",
       fields = "on_batch = function(rs) for _, r in ipairs(rs) do out:write(r.value) end end" },
   } do
@@ -415,15 +411,14 @@ describe("a script file of store:job", function()
   end
 
   for _, hook in ipairs { "on_tick", "on_commit" } do
-    it("has " .. hook .. " retried if its asserted close has met a full disk", function()
+    it("is stopped if an asserted close in " .. hook .. " has met a full disk", function()
       fill_disk()
       local fields = [[on_record = function() end, %s %s = function()
         local out = io.open(PATH, 'a') out:write "x" assert(out:close()) end]]
       local job = start(write("", fields:format(hook == "on_tick" and "tick_ms = 1," or "", hook)))
-      assert.matches("No space", await_retry(job))
-      free_disk()
-      repeat assert(job:run(5)) until job:stats().state == "running" and committed() == 3
-      assert.matches("^x+$", exported())
+      repeat job:run(5) until job:stats().error
+      assert.same({ "failed", "script" }, { job:stats().state, job:stats().code })
+      assert.matches("No space", job:stats().error)
     end)
   end
 
@@ -446,44 +441,29 @@ describe("a script file of store:job", function()
     close = "out:write(r.value) assert(out:close())",
     ["large write"] = "assert(out:write(r.value:rep(9000))) out:close()",
   } do
-    it("has a record retried whose asserted " .. title .. " has met a full disk", function()
+    -- The function cannot be called for the same record again.
+    it("is stopped before a record whose asserted " .. title .. " has met a full disk", function()
       fill_disk()
-      local export = "on_record = function(r) local out = io.open(PATH, 'a') %s end"
-      local job = start(write("", "dead_letter = 'dead', " .. export:format(code)))
-      assert.matches("No space", await_retry(job))
+      local export = [[on_record = function(r)
+        if seen[r.value] then return end
+        seen[r.value] = true
+        local out = io.open(PATH, 'a') %s
+      end]]
+      local path = write("local seen = {}", export:format(code))
+      fixture.fails("script", "No space", path)
+      assert.equal(0, committed())
       free_disk()
-      assert(job:wait(60000))
+      assert(fixture.drain(path))
       assert.matches("^1+2+3+$", exported())
-      assert.same({ 3, {} }, { committed(), job:stats().warnings })
     end)
   end
 
-  it("commits nothing that a call has forgotten before it met a full disk", function()
-    fill_disk()
-    local once = [[on_record = function(r)
-      if seen[r.value] then return end
-      seen[r.value] = true
-      assert(out:write(r.value))
-    end]]
-    local job = start(write("local seen, out = {}, io.open(PATH, 'a') out:setvbuf 'no'", once))
-    await_retry(job)
-    free_disk()
-    assert(job:wait(60000))
-    assert.equal("123", exported())
-  end)
-
-  it("repeats the earlier records after an asserted close has dropped their output", function()
+  it("commits no earlier record after an asserted close has dropped its output", function()
     fill_disk()
     local rotate = [[on_record = function(r) out:write(r.value)
-      if r.offset == 1 then assert(out:close()) out = io.open(PATH, 'a') end end]]
-    local top_level = "local out = io.open(PATH, 'a+') OUT = OUT or os.remove(PATH)"
-    assert(start(write(top_level, rotate)):wait(60000))
-    assert.equal("123", exported())
-  end)
-
-  it("is stopped by an error that only quotes a full disk", function()
-    local failing = "on_record = function() error 'No space left on device' end"
-    fixture.fails("script", "No space", write("local out = io.open(PATH, 'a')", failing))
+      if r.offset == 1 then assert(out:close()) end end]]
+    fixture.fails("script", "No space", write(LOST_FILE:format "a", rotate))
+    assert.equal(0, committed())
   end)
 
   it("may fail to read a file in on_batch", function()

@@ -31,10 +31,8 @@ local BACKLOGS = rawget(_G, "jit") and {
 
 -- Arguments of spec/full_disk/export.lua.
 local EXPORTS = {
-  "buffered a file", "buffered a+ file", "buffered a directory", "buffered a all",
-  "buffered a+ all", "buffered w all", "unbuffered a file", "unbuffered a directory",
-  "unbuffered a+ all", "global a all", "collecting a file", "collecting a all", "batches a file",
-  "batches a+ all",
+  "records a file", "records a+ file", "records a directory", "records a all", "records a+ all",
+  "records w all", "batches a file", "batches a+ all", "others a idle",
 }
 
 local function run(fs, command)

@@ -120,18 +120,10 @@ static int reopen_stream(lua_State *L) {
   return 0;
 }
 
-/* core.release_stream(file); see sdm_user_file_release */
-static int release_stream(lua_State *L) {
+/* core.is_stream_lost(file) -> whether it is write-only and deleted, so that nobody can read it */
+static int is_stream_lost(lua_State *L) {
   FILE *stream = open_stream(L, 1);
-  if (stream) sdm_user_file_release(fileno(stream));
-  return 0;
-}
-
-/* core.scarce_blocks(path) -> their number, or nothing; see sdm_user_file_scarce_blocks */
-static int scarce_blocks(lua_State *L) {
-  int64_t count = sdm_user_file_scarce_blocks(luaL_checkstring(L, 1));
-  if (count < 0) return 0;
-  lua_pushinteger(L, (lua_Integer)count);
+  lua_pushboolean(L, stream && !__freadable(stream) && sdm_user_file_is_deleted(fileno(stream)));
   return 1;
 }
 
@@ -205,8 +197,7 @@ const luaL_Reg sdml_streams_functions[] = {
     {"flush_stream", flush_stream},
     {"check_stream_space", check_stream_space},
     {"reopen_stream", reopen_stream},
-    {"release_stream", release_stream},
-    {"scarce_blocks", scarce_blocks},
+    {"is_stream_lost", is_stream_lost},
     {"take_enospc", take_enospc},
 #if LUA_VERSION_NUM >= 503
     {"watch_close", watch_close},

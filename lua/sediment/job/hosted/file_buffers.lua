@@ -3,10 +3,9 @@
 -- A write that fails drops the file's buffer, with the output of earlier records. So between two
 -- records, the job flushes a buffer before it can overflow, or waits if its disk has no space.
 --
--- An operator may delete a file to make space. The open file would keep that space, or take output
--- that nobody can read. So after a failure or a wait, the job releases the deleted files, which
--- makes them unwritable. And if an unwritable file has lost its name, the job opens that name in
--- its place. The script keeps its handle, and the buffer.
+-- An operator may delete or move a file to make space. The open file would keep that space, or take
+-- output that nobody can read. So if a file that has failed or waited has lost its name, the job
+-- opens that name in its place. The script keeps its handle, and the buffer.
 local core = require "sediment.core"
 local file_failure = require "sediment.base.file_failure"
 
@@ -17,6 +16,12 @@ local CLOSED_WITHOUT_SPACE = file_failure.of_close "its disk was full"
 
 -- ---- one file ----
 
+local function note_blocked(opened, file)
+  if not opened.is_writable[file] then return end
+  opened.was_blocked[file] = true
+  core.reopen_stream(file, opened.paths[file])
+end
+
 -- If a dropped buffer held only the output of the failed call, the script may have handled the
 -- failure. It cannot restore the output of earlier calls, though. Nor can it handle the failure of
 -- a line buffer, for which glibc reports success.
@@ -26,7 +31,7 @@ local function check_file(opened, file)
   if old_level then opened.tracked[file] = level end
   if opened.opened_on_full_disk == file then opened.opened_on_full_disk = nil end
   if not has_failed then return end
-  core.reopen_stream(file, opened.paths[file])
+  note_blocked(opened, file)
   if opened.watched[file] then return opened:note_failure(file_failure.EARLIER_WRITE) end
   if not opened.is_writable[file] or buffer_mode == "no" then return end
   if old_level == "empty" and buffer_mode == "full" then
@@ -42,7 +47,7 @@ local function flush_file(opened, file)
   if not opened.is_writable[file] then return end
   local reason = core.flush_stream(file, opened.paths[file])
   if reason then
-    core.reopen_stream(file, opened.paths[file])
+    note_blocked(opened, file)
     opened:note_failure(file_failure.of_write(reason))
   end
   if opened.tracked[file] then opened.tracked[file] = "empty" end
@@ -54,7 +59,7 @@ local function find_lack_of_space(opened, file)
   local path, more_bytes = opened.paths[file], opened.has_lost_output[file] and 1 or 0
   local reason = path and core.check_stream_space(file, path, more_bytes)
   opened.is_waiting[file] = reason and true or nil
-  if reason then opened.was_blocked = true end
+  if reason then note_blocked(opened, file) end
   return reason
 end
 
@@ -102,12 +107,12 @@ function file_buffers.check(opened)
   end
 end
 
---- Call it before each step, since the files may have been deleted in the pause.
+--- Call it before each step. An idle file that was deleted may hold the space that is needed.
 ---@param opened sediment.job.opened_files
-function file_buffers.release_deleted(opened)
-  if not opened.was_blocked then return end
-  for file in pairs(opened.paths) do
-    if io_type(file) == "file" then core.release_stream(file) end
+function file_buffers.reopen_deleted(opened)
+  if not next(opened.was_blocked) then return end
+  for file, path in pairs(opened.paths) do
+    if opened.was_blocked[file] or core.is_stream_lost(file) then core.reopen_stream(file, path) end
   end
 end
 

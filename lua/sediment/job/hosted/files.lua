@@ -13,8 +13,6 @@ local NO_RETRY = '; the job would retry if the script opened its files in the mo
 ---@field opened sediment.job.opened_files shared with the script's other jobs
 ---@field known_failures integer those that no longer concern this job
 ---@field has_warned? boolean
----@field full_disk? { failure: string, outputs: table<string, true> } if it ended the last run
----@field space_of_last_run? integer as `scarce_space` had it when that run began
 local Files = {}
 Files.__index = Files
 
@@ -30,7 +28,7 @@ function Files:has_failed() return self.opened.failures > self.known_failures en
 
 -- ---- calls of the script ----
 
-function Files:begin_step() file_buffers.release_deleted(self.opened) end
+function Files:begin_step() file_buffers.reopen_deleted(self.opened) end
 
 --- Call it between two records. Returns false if the job must wait for disk space, or has lost
 --- output, so that further records would only be repeated.
@@ -50,9 +48,9 @@ function Files:watch_records(on_record, on_full_disk)
   end
 end
 
---- Call it right after a function of the script has failed. If that has raised the error of a full
---- disk, the failure is transient, unless a new run would empty a file. It takes a new run, because
---- the function may have discarded its text before it wrote it.
+--- Call it right after a function of the script has failed. Even a full disk is then no transient
+--- failure: a second call might lack the text that the first has discarded, and a new run would
+--- lose `state`.
 ---@param message string
 function Files:check_failed_call(message)
   local opened, reason = self.opened, core.take_enospc()
@@ -62,33 +60,7 @@ function Files:check_failed_call(message)
   opened.opened_on_full_disk = nil
 
   local is_due_to_full_disk = reason and message:find(reason, 1, true)
-  if not is_due_to_full_disk then return end
-  if opened.truncates then return file_buffers.check_closed(opened) end
-  opened:note_failure(transient.note(message))
-  self.full_disk = { failure = message, outputs = opened:output_paths() }
-end
-
--- Returns a sum that changes with the free space of each nearly full disk, or nil if there is none.
-local function scarce_space(paths)
-  local sum
-  for path in pairs(paths) do
-    local blocks = core.scarce_blocks(path)
-    if blocks then sum = (sum or 0) + blocks + 1 end
-  end
-  return sum
-end
-
---- Call it before a run. It fails while the disks have the space with which the last run has
---- failed, since each attempt would repeat the same records in vain.
----@return true?, string?, string?
-function Files:check_space()
-  local full_disk = self.full_disk
-  if not full_disk then return true end
-  local space = scarce_space(full_disk.outputs)
-  local is_unchanged = space ~= nil and space == self.space_of_last_run
-  if is_unchanged then return transient.fail(full_disk.failure, "io") end
-  self.full_disk, self.space_of_last_run = nil, space
-  return true
+  if is_due_to_full_disk then file_buffers.check_closed(opened) end
 end
 
 -- ---- commits ----
@@ -108,8 +80,10 @@ function Files:flush(notify)
   local commits_all_the_same = opened.has_dropped_own_output and not self:has_failed()
   if commits_all_the_same then warn_once(self, notify, OWN_OUTPUT_DROPPED) end
   opened.has_dropped_own_output = false
-  opened.was_blocked = self:has_failed()
-  if not self:has_failed() then return true end
+  if not self:has_failed() then
+    opened:forget_blocked()
+    return true
+  end
   if opened.truncates then return nil, opened.last_failure .. NO_RETRY, "io" end
   return transient.fail(assert(opened.last_failure), "io")
 end
@@ -130,7 +104,7 @@ end
 ---@return true
 function Files:flush_logs(notify)
   local failure = self:forget_failures()
-  self.opened.was_blocked = failure ~= nil
+  self.opened:forget_blocked()
   if failure then warn_once(self, notify, failure .. VIEWS_CONTINUE) end
   return true
 end

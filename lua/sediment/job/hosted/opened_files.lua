@@ -27,7 +27,7 @@ local TRACKED_MAX = 16 -- Each tracked file is checked before each record.
 ---@field has_lost_output table<file*, true> since the last flush
 ---@field has_dropped_own_output? boolean a call of the script has, since the last flush
 ---@field opened_on_full_disk? file* until its first check, which misses it if it is closed by then
----@field was_blocked? boolean a file has failed or waited since the last successful flush
+---@field was_blocked table<file*, true> those that have failed or waited since the last commit
 ---@field is_waiting table<file*, true> those whose buffers wait for disk space
 ---
 --- For `on_batch`:
@@ -52,6 +52,7 @@ function OpenedFiles.of(path)
     chunks = weak_set(),
     tracked = weak_set(),
     has_lost_output = weak_set(),
+    was_blocked = weak_set(),
     is_waiting = {},
     callers = weak_set(),
     watched = weak_set(),
@@ -62,7 +63,11 @@ end
 ---@param message string
 function OpenedFiles:note_failure(message)
   self.failures, self.last_failure = self.failures + 1, message
-  self.was_blocked = true
+end
+
+--- Call it when a job is about to commit.
+function OpenedFiles:forget_blocked()
+  if next(self.was_blocked) then self.was_blocked = weak_set() end
 end
 
 -- ---- the compiler ----
@@ -154,16 +159,6 @@ function OpenedFiles:add(path, mode, file, ...)
   end
   if next(self.callers) then watch(self, file) end
   return file, ...
-end
-
---- The names of the outputs that have not been collected, even if they are closed.
----@return table<string, true>
-function OpenedFiles:output_paths()
-  local outputs = {}
-  for file, path in pairs(self.paths) do
-    if self.is_writable[file] then outputs[path] = true end
-  end
-  return outputs
 end
 
 --- Whether the script still has a file of that name open.
