@@ -1,7 +1,6 @@
 /* The file table over POSIX and Linux. Paths are resolved by directory.h, and descriptors come from descriptor.h. */
 #include "os/fs.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -11,6 +10,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "base/buf.h"
 #include "base/mem.h"
 #include "os/descriptor.h"
 #include "os/directory.h"
@@ -312,23 +312,48 @@ static int posix_remove_dir(sdm_fs *fs, const char *path) {
   return errno == ENOTDIR && unlink_path(fs, path, 0) == 0 ? 0 : sdm_fail_errno(errno, "remove the directory %s", path);
 }
 
+/* The kernel's struct linux_dirent64. */
+typedef struct listed_entry {
+  uint64_t inode;
+  int64_t next;
+  unsigned short size;
+  unsigned char type;
+  char name[];
+} listed_entry;
+
+/* A rename waits for one getdents, but between two it can hide its file from both. A reader would
+** then miss the segment of a swap. So this starts again until one call has had room for all. */
+static int read_entries(int fd, const char *path, sdm_buf *entries) {
+  enum { FIRST_ROOM = 32 << 10, GROWTH = 8, ENTRY_MAX = 512 };
+  size_t room = FIRST_ROOM;
+  for (;;) {
+    int rc = entries->size == 0 ? sdm_buf_reserve(entries, room) : 0;
+    if (rc < 0) return rc;
+    size_t left = entries->capacity - entries->size;
+    long size = syscall(SYS_getdents64, fd, entries->data + entries->size, left);
+    bool is_removed = size < 0 && errno == ENOENT; /* readdir takes that for the end too. */
+    if (size == 0 || is_removed) return 0;
+    if (size < 0) return sdm_fail_errno(errno, "list %s", path);
+    entries->size += (size_t)size;
+    if (left - (size_t)size >= ENTRY_MAX) continue;
+    if (lseek(fd, 0, SEEK_SET) < 0) return sdm_fail_errno(errno, "list %s", path);
+    room = entries->capacity * GROWTH;
+    sdm_buf_free(entries);
+  }
+}
+
 static int posix_list(sdm_fs *fs, const char *path, sdm_names *out) {
   int fd = open_path(fs, path, O_RDONLY | O_DIRECTORY);
-  DIR *d = fd < 0 ? NULL : fdopendir(fd);
-  if (!d && fd >= 0) sdm_close(fd);
-  if (!d) return sdm_fail_errno(errno, "list the directory %s", path);
-  int rc = 0;
-  for (;;) {
-    errno = 0;
-    struct dirent *e = readdir(d);
-    if (!e) {
-      if (errno) rc = sdm_fail_errno(errno, "list %s", path);
-      break;
-    }
-    if (strcmp(e->d_name, ".") == 0 || strcmp(e->d_name, "..") == 0) continue;
-    if ((rc = sdm_names_add(out, e->d_name)) < 0) break;
+  if (fd < 0) return sdm_fail_errno(errno, "list the directory %s", path);
+  sdm_buf entries = SDM_BUF_INIT;
+  int rc = read_entries(fd, path, &entries);
+  sdm_close(fd);
+  for (size_t at = 0; rc == 0 && at < entries.size;) {
+    const listed_entry *e = (const void *)(entries.data + at);
+    if (strcmp(e->name, ".") != 0 && strcmp(e->name, "..") != 0) rc = sdm_names_add(out, e->name);
+    at += e->size;
   }
-  closedir(d);
+  sdm_buf_free(&entries);
   if (rc < 0) sdm_names_clear(out);
   else sdm_names_sort(out);
   return rc;

@@ -13,6 +13,7 @@
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #include "command.h"
@@ -28,7 +29,7 @@ enum { STEPS = 40, STEPS_AFTER = 6, HANGS_AFTER_S = 20, FAILURES_SHOWN = 20 };
 /* ---- which errno happens where ---- */
 
 typedef enum call { OPEN = 1, PREAD = 2, PWRITE = 4, SYNC = 8, FTRUNCATE = 16, FALLOCATE = 32, STAT = 64, TIMES = 128, LOCK = 256, MAP = 512, MSYNC = 1024,
-                    RENAME = 2048, UNLINK = 4096, MKDIR = 8192, RMDIR = 16384, OPENDIR = 32768, READDIR = 65536, LINK = 131072 } call;
+                    RENAME = 2048, UNLINK = 4096, MKDIR = 8192, RMDIR = 16384, READDIR = 65536, LINK = 131072 } call;
 
 enum { AGAIN = 1, PARTLY = 2 };           /* the product tries it again; half of a write happens first */
 
@@ -40,10 +41,10 @@ typedef struct fault {
 
 static const unsigned changes = PWRITE | SYNC | FALLOCATE | MKDIR | RENAME | LINK;
 static const fault faults[] = {
-  {"EIO", EIO, OPEN | PREAD | PWRITE | SYNC | FTRUNCATE | FALLOCATE | STAT | TIMES | MSYNC | RENAME | LINK | UNLINK | MKDIR | RMDIR | OPENDIR | READDIR, 0},
+  {"EIO", EIO, OPEN | PREAD | PWRITE | SYNC | FTRUNCATE | FALLOCATE | STAT | TIMES | MSYNC | RENAME | LINK | UNLINK | MKDIR | RMDIR | READDIR, 0},
   {"ENOSPC", ENOSPC, changes | OPEN, 0}, {"ENOSPC-partly", ENOSPC, PWRITE, PARTLY}, {"EDQUOT", EDQUOT, changes | OPEN, 0}, {"EFBIG", EFBIG, PWRITE | FALLOCATE, 0},
-  {"EMFILE", EMFILE, OPEN | OPENDIR, 0}, {"ENFILE", ENFILE, OPEN | OPENDIR, 0}, {"EACCES", EACCES, OPEN | UNLINK | RENAME | LINK | MKDIR | OPENDIR, 0},
-  {"EROFS", EROFS, OPEN | UNLINK | RENAME | LINK | MKDIR | FTRUNCATE | TIMES, 0}, {"ENOMEM", ENOMEM, OPEN | STAT | MAP | OPENDIR, 0},
+  {"EMFILE", EMFILE, OPEN, 0}, {"ENFILE", ENFILE, OPEN, 0}, {"EACCES", EACCES, OPEN | UNLINK | RENAME | LINK | MKDIR, 0},
+  {"EROFS", EROFS, OPEN | UNLINK | RENAME | LINK | MKDIR | FTRUNCATE | TIMES, 0}, {"ENOMEM", ENOMEM, OPEN | STAT | MAP, 0},
   {"ENOLCK", ENOLCK, LOCK, 0}, {"EINTR", EINTR, OPEN | PREAD | PWRITE | SYNC | FTRUNCATE | FALLOCATE | LOCK, AGAIN},
 };
 enum { FAULTS = sizeof faults / sizeof *faults };
@@ -91,8 +92,13 @@ WRAP(int, linkat, LINK, -1, (int from_dir, const char *from, int to_dir, const c
 WRAP(int, unlinkat, flags & AT_REMOVEDIR ? RMDIR : UNLINK, -1, (int dir, const char *path, int flags), (dir, path, flags), "")
 WRAP(int, mkdirat, MKDIR, -1, (int dir, const char *path, mode_t mode), (dir, path, mode), "")
 WRAP(int, openat, OPEN, -1, (int dir, const char *path, int flags, mode_t mode), (dir, path, flags, mode), "")
-WRAP(DIR *, fdopendir, OPENDIR, NULL, (int fd), (fd), "")
-WRAP(struct dirent *, readdir, READDIR, NULL, (DIR *d), (d), "")
+
+long __real_syscall(long number, ...);
+long __wrap_syscall(long number, long a, long b, long c, long d, long e, long f);
+long __wrap_syscall(long number, long a, long b, long c, long d, long e, long f) {
+  if (number == SYS_getdents64 && hits(READDIR, "getdents64")) return -1;
+  return __real_syscall(number, a, b, c, d, e, f);
+}
 
 int __real_open(const char *path, int flags, ...);
 int __wrap_open(const char *path, int flags, ...);
@@ -150,7 +156,7 @@ static void wrong(const char *when, const char *why) {
 static int descriptors(void) {
   DIR *d = opendir("/proc/self/fd");
   int count = 0;
-  while (d && __real_readdir(d)) count++;
+  while (d && readdir(d)) count++;
   if (d) closedir(d);
   return count;
 }
