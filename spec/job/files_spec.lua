@@ -426,15 +426,41 @@ describe("a script file of store:job", function()
     local fifo = directory .. "out"
     assert.equal(0, disk.run(("mkfifo '%s'"):format(fifo)))
     local reader = assert(io.open(fifo, "r+"))
-    local job = start(write("local out = io.open(PATH, 'a')", EXPORT))
+    local job = start(write("local out = io.open(PATH, 'a') OUT = out", EXPORT))
     reader:close()
     assert.matches("Broken pipe", await_retry(job))
     reader = assert(io.open(fifo, "r+"))
     assert(job:wait(60000))
+    assert.equal(getmetatable(io.stdout), getmetatable(rawget(_G, "OUT")))
     assert.equal("123", reader:read(3))
     assert(job:close())
     reader:close()
   end)
+
+  for title, script in pairs {
+    ["a tick"] = { hook = "tick_ms = 1, on_tick", mode = "w", close = "out:close()" },
+    ["on_commit"] = { hook = "on_commit", mode = "a", close = "io.close(out)" },
+  } do
+    it("continues in the same run if " .. title .. " ends the wait and closes the file", function()
+      local fifo = directory .. "out"
+      assert.equal(0, disk.run(("mkfifo '%s'"):format(fifo)))
+      local top_level = [[OUT = OUT or { runs = 0 } OUT.runs = OUT.runs + 1
+        local reader = io.open(PATH, 'r+') local out = io.open(PATH, '%s') reader:close()]]
+      local fields = [[on_record = function(r) out:write(r.value) OUT.has_written = true end,
+        %s = function()
+          if OUT.reader or not OUT.has_written then return end
+          OUT.reader = io.open(PATH, 'r+') assert(%s) out = io.open(PATH, 'a')
+        end]]
+      local path = write(top_level:format(script.mode), fields:format(script.hook, script.close))
+      local job = start(path)
+      assert(job:wait(60000))
+      assert(job:close())
+      local seen = rawget(_G, "OUT")
+      assert.same({ 1, 3 }, { seen.runs, committed() })
+      assert.equal("123", seen.reader:read(3))
+      seen.reader:close()
+    end)
+  end
 
   for title, code in pairs {
     flush = "out:write(r.value) assert(out:flush())",

@@ -51,15 +51,20 @@ local function flush_file(opened, file)
     opened:note_failure(file_failure.of_write(reason))
   end
   if opened.tracked[file] then opened.tracked[file] = "empty" end
-  opened.has_lost_output[file], opened.is_waiting[file] = nil, nil
+  opened.has_lost_output[file] = nil
+  opened:end_wait(file)
 end
 
 -- Returns why an output cannot take its buffer now. After a loss, a new run will need space too.
 local function find_lack_of_space(opened, file)
   local path, more_bytes = opened.paths[file], opened.has_lost_output[file] and 1 or 0
   local reason = path and core.check_stream_space(file, path, more_bytes)
-  opened.is_waiting[file] = reason and true or nil
-  if reason then note_blocked(opened, file) end
+  if reason then
+    opened:begin_wait(file)
+    note_blocked(opened, file)
+  else
+    opened:end_wait(file)
+  end
   return reason
 end
 
@@ -98,7 +103,7 @@ function file_buffers.check(opened)
   for file, is_writable in pairs(opened.is_writable) do
     if is_writable and io_type(file) == "file" then check_file(opened, file) end
   end
-  -- A tick may have closed a file whose buffer had no space, which drops that buffer.
+  -- A hook may have closed a waiting file in vain, which drops its buffer.
   for file in pairs(opened.is_waiting) do
     if io_type(file) ~= "file" then
       opened.is_waiting[file] = nil

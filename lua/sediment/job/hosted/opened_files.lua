@@ -125,6 +125,24 @@ function OpenedFiles:stop_watching()
   return has_open_file
 end
 
+-- ---- waits for space ----
+
+--- A hook may free the disk and then close the file. Only a `close` that succeeds ends the wait.
+---@param file file*
+function OpenedFiles:begin_wait(file)
+  self.is_waiting[file] = true
+  if self.watched[file] then return end -- A file has only one observer.
+  close_watch.start(file, function(has_failed_write, is_closed)
+    if is_closed and not has_failed_write then self.is_waiting[file] = nil end
+  end)
+end
+
+---@param file file*
+function OpenedFiles:end_wait(file)
+  if self.is_waiting[file] and not self.watched[file] then close_watch.stop(file) end
+  self.is_waiting[file] = nil
+end
+
 -- ---- opening ----
 
 local function track(self, file)
