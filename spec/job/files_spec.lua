@@ -437,6 +437,27 @@ describe("a script file of store:job", function()
     reader:close()
   end)
 
+  -- A new run would create a regular file of that name, or block until the FIFO has a reader.
+  it("waits while its FIFO is removed, and continues in a new one", function()
+    local fifo = directory .. "out"
+    local function create_fifo() assert.equal(0, disk.run(("mkfifo '%s'"):format(fifo))) end
+    create_fifo()
+    local reader = assert(io.open(fifo, "r+"))
+    local job = start(write("local out = io.open(PATH, 'a')", EXPORT))
+    reader:close()
+    assert(os.remove(fifo))
+    assert.matches("Broken pipe", await_retry(job))
+    assert(job:run(300))
+    assert.same({ 0, "retrying" }, { committed(), job:stats().state })
+    create_fifo()
+    assert(job:run(300))
+    reader = assert(io.open(fifo, "r+"))
+    assert(job:wait(60000))
+    assert.equal("123", reader:read(3))
+    assert(job:close())
+    reader:close()
+  end)
+
   for title, script in pairs {
     ["a tick"] = { hook = "tick_ms = 1, on_tick", mode = "w", close = "out:close()" },
     ["on_commit"] = { hook = "on_commit", mode = "a", close = "io.close(out)" },

@@ -83,8 +83,9 @@ static int prepare_write(FILE *stream, const char *path, size_t size) {
   int fd = fileno(stream);
   int error = sdm_user_file_check_write(fd, size);
   if (!error || sdm_user_file_has_path(fd, path)) return error;
-  if (__freadable(stream) || !sdm_user_file_reopen(fd, path, false)) return 0;
-  return sdm_user_file_check_write(fd, size);
+  if (__freadable(stream)) return 0;
+  if (sdm_user_file_reopen(fd, path, false)) return sdm_user_file_check_write(fd, size);
+  return error == EPIPE ? error : 0; /* The reader of a FIFO may create it again. */
 }
 
 /* core.flush_stream(file, path or nil) -> a message if that has failed. If the buffer does not fit,

@@ -7,7 +7,7 @@ local transient = require "sediment.base.transient"
 local OWN_OUTPUT_DROPPED = "a write to a file that the script opened has failed, and the job " ..
   "commits its record; assert each write, flush and close"
 local VIEWS_CONTINUE = "; the views continue"
-local NO_RETRY = '; the job would retry if the script opened its files in the mode "a"'
+local NO_RETRY = '; the job would retry if the script wrote only to files of the mode "a"'
 
 ---@class sediment.job.files
 ---@field opened sediment.job.opened_files shared with the script's other jobs
