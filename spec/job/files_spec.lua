@@ -13,6 +13,7 @@ describe("a script file of store:job", function()
     assert.equal(0, disk.run(("ln -s /dev/full '%sout'"):format(directory)))
   end
 
+  local function create_fifo() assert.equal(0, disk.run(("mkfifo '%sout'"):format(directory))) end
   local function free_disk() assert(os.remove(directory .. "out")) end
   local function exported() return disk.read(directory .. "out") end
 
@@ -424,7 +425,7 @@ describe("a script file of store:job", function()
 
   it("keeps its buffer while a FIFO has no reader", function()
     local fifo = directory .. "out"
-    assert.equal(0, disk.run(("mkfifo '%s'"):format(fifo)))
+    create_fifo()
     local reader = assert(io.open(fifo, "r+"))
     local job = start(write("local out = io.open(PATH, 'a') OUT = out", EXPORT))
     reader:close()
@@ -440,7 +441,6 @@ describe("a script file of store:job", function()
   -- A new run would create a regular file of that name, or block until the FIFO has a reader.
   it("waits while its FIFO is removed, and continues in a new one", function()
     local fifo = directory .. "out"
-    local function create_fifo() assert.equal(0, disk.run(("mkfifo '%s'"):format(fifo))) end
     create_fifo()
     local reader = assert(io.open(fifo, "r+"))
     local job = start(write("local out = io.open(PATH, 'a')", EXPORT))
@@ -463,8 +463,7 @@ describe("a script file of store:job", function()
     ["on_commit"] = { hook = "on_commit", mode = "a", close = "io.close(out)" },
   } do
     it("continues in the same run if " .. title .. " ends the wait and closes the file", function()
-      local fifo = directory .. "out"
-      assert.equal(0, disk.run(("mkfifo '%s'"):format(fifo)))
+      create_fifo()
       local top_level = [[OUT = OUT or { runs = 0 } OUT.runs = OUT.runs + 1
         local reader = io.open(PATH, 'r+') local out = io.open(PATH, '%s') reader:close()]]
       local fields = [[on_record = function(r) out:write(r.value) OUT.has_written = true end,
