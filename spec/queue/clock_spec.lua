@@ -1,5 +1,6 @@
 local fixture = require "queue.fixture"
 local support = require "support"
+local waits = require "sediment.local.waits"
 
 local add, counts, drain, open = fixture.add, fixture.counts, fixture.drain, fixture.open
 local pass, take, values = fixture.pass, fixture.take, fixture.values
@@ -37,6 +38,25 @@ for _, step in ipairs { 5 * MINUTE, 365 * DAY } do
       pass(MINUTE)
       assert.equal("a", drain(queue))
       assert.matches("the clock has stepped back", fixture.log())
+    end)
+
+    it("ends a back-off on time if the clock has stepped while its commit was waiting", function()
+      add "a"
+      pass(step)
+      local task, flush_journal = take(queue), waits.flush_journal
+      -- Any import empties the journal, so the next commit waits for a flush.
+      store:import("other", support.foreign())
+      finally(function() waits.flush_journal = flush_journal end)
+      function waits.flush_journal(...)
+        waits.flush_journal = flush_journal
+        pass(-step)
+        return flush_journal(...)
+      end
+      assert(queue:retry(task))
+      assert.equal(flush_journal, waits.flush_journal)
+      assert.equal("", drain(queue))
+      pass(2 * MINUTE)
+      assert.equal("a", drain(queue))
     end)
 
     it("keeps the length of a retry's delay, whenever it was granted", function()
