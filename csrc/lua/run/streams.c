@@ -82,7 +82,7 @@ static int push_error(lua_State *L, int error) {
 static int prepare_write(FILE *stream, const char *path, size_t size) {
   int fd = fileno(stream);
   int error = sdm_user_file_check_write(fd, size);
-  if (!error || sdm_user_file_has_path(fd, path)) return error;
+  if (!error || !path || sdm_user_file_has_path(fd, path)) return error;
   if (__freadable(stream)) return 0;
   if (sdm_user_file_reopen(fd, path, false)) return sdm_user_file_check_write(fd, size);
   return error == EPIPE ? error : 0; /* The reader of a FIFO may create it again. */
@@ -95,22 +95,32 @@ static int flush_stream(lua_State *L) {
   FILE *stream = open_stream(L, 1);
   if (!stream) return 0;
   size_t size = __fpending(stream);
-  int error = path && size > 0 ? prepare_write(stream, path, size) : 0;
+  int error = size > 0 ? prepare_write(stream, path, size) : 0;
   if (error) __fpurge(stream);
   if (fflush(stream) != 0) error = errno;
   clearerr(stream);
   return push_error(L, error);
 }
 
-/* core.check_stream_space(file, path, more bytes)
+/* core.check_stream_space(file, path or nil, more bytes)
 **   -> a message if the file cannot take its buffer and that many more */
 static int check_stream_space(lua_State *L) {
-  const char *path = luaL_checkstring(L, 2);
+  const char *path = luaL_optstring(L, 2, NULL);
   size_t more = (size_t)luaL_checkinteger(L, 3);
   FILE *stream = open_stream(L, 1);
   if (!stream) return 0;
   size_t size = __fpending(stream) + more + (has_line_buffer(stream) ? LINE_ROOM : 0);
   return push_error(L, size > 0 ? prepare_write(stream, path, size) : 0);
+}
+
+/* core.unbuffer_stream(file) drops its buffer, so that each further write reports its failure. */
+static int unbuffer_stream(lua_State *L) {
+  FILE *stream = open_stream(L, 1);
+  if (!stream) return 0;
+  __fpurge(stream);
+  setvbuf(stream, NULL, _IONBF, 0);
+  sdm_user_file_avoid_sigpipe(fileno(stream));
+  return 0;
 }
 
 /* core.reopen_stream(file, path or nil); see sdm_user_file_reopen */
@@ -197,6 +207,7 @@ const luaL_Reg sdml_streams_functions[] = {
     {"have_streams_changed", have_streams_changed},
     {"flush_stream", flush_stream},
     {"check_stream_space", check_stream_space},
+    {"unbuffer_stream", unbuffer_stream},
     {"reopen_stream", reopen_stream},
     {"is_stream_lost", is_stream_lost},
     {"take_enospc", take_enospc},

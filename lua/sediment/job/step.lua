@@ -125,7 +125,7 @@ local function close_windows(run)
   while run.windows.is_due and run.output:close_window() do
     schedule.make_room(run)
     note_change(run)
-    if run.output:must_commit() then commit(run) end
+    if run.output:must_commit() then schedule.commit_at_rest(run) end
     if must_pause(run) then return false end
   end
   return true
@@ -264,7 +264,7 @@ end
 local function check_recovery(run)
   if run.windows and run.windows.is_due then return end
   if run.counts.records < run.recovers_at and run:lag() > 0 then return end
-  if run.script.commit_every then commit(run) end
+  if run.script.commit_every then schedule.commit_at_rest(run) end
   run.recovers_at = nil
 end
 

@@ -78,8 +78,13 @@ end
 function schedule.has_found_space(run) return run.space == "awaited" and not find_full_disk(run) end
 
 -- A run with an outbox or a checkpoint can wait only in a commit that `commit_at_rest` has begun.
-local function require_space_if_intact(run)
-  if not run.storage or run.is_at_rest then schedule.require_space(run) end
+local function can_wait(run) return not run.storage or run.is_at_rest end
+
+-- Any other commit ends the run. Its flush would drop the buffers.
+local function require_space_to_commit(run)
+  if can_wait(run) then return schedule.require_space(run) end
+  local problem = find_full_disk(run)
+  if problem then errors.fail("io", transient.note(problem)) end
 end
 
 -- ---- commits ----
@@ -91,7 +96,7 @@ function schedule.write_out(run, is_last)
   if run.options.group or is_last then must(run.host.confirm_appends()) end
   if run.output then run.output:deliver() end
   for _, queue in pairs(run.letter_queues) do queue:flush() end
-  require_space_if_intact(run)
+  require_space_to_commit(run)
   must(run.host.flush_output())
 end
 
@@ -108,7 +113,8 @@ function schedule.commit(run, is_last)
   run.unfinished = schedule.commit
   if run.shipment and not run.shipment:send() then return false end
   if run.script.on_commit and (run.changed or is_last) then
-    require_space_if_intact(run) -- Each attempt would otherwise call it again.
+    -- Each attempt would otherwise call it again.
+    if can_wait(run) then schedule.require_space(run) end
     call_on_commit(run)
   end
   schedule.write_out(run, is_last)
@@ -158,10 +164,9 @@ local function tick(run)
   if run.tick_at <= now then run.tick_at = now + every end
 end
 
--- `on_commit` may free the disk, or handle the failure of its own flush. It may also drop a buffer,
--- which only a new run can write again.
+-- `on_commit` may free the disk, or handle the failure of its own flush.
 local function is_on_commit_due_in_wait(run)
-  if run.has_called_hook_in_wait or not run.host.can_repeat_output() then return false end
+  if run.has_called_hook_in_wait then return false end
   return run.script.on_commit and run.script.commit_every and run.changed and find_full_disk(run)
 end
 
@@ -176,7 +181,7 @@ function schedule.await_space(run)
   end
   schedule.require_space(run)
   run.has_called_hook_in_wait = false
-  if run.host.has_lost_output() then must(run.host.flush_output()) end -- This ends the run.
+  if run.host.must_repeat_output() then must(run.host.flush_output()) end -- This ends the run.
 end
 
 -- A batch is not sent by the clock while there are records to fill it with.
@@ -190,7 +195,7 @@ function schedule.keep_time(run)
   local now = run.now()
   if run.tick_at and now >= run.tick_at then tick(run) end
   if run.output and run.output:must_commit() then
-    schedule.commit(run)
+    schedule.commit_at_rest(run)
   elseif run.recovers_at and run.checkpoint and not run.output then
     -- It would otherwise repeat its output in each attempt, and may never reach a commit.
     if run.script.commit_every and run.since > 0 then schedule.commit_if_affordable(run) end

@@ -42,14 +42,21 @@ local function check_file(opened, file)
   opened:note_failure(file_failure.EARLIER_WRITE)
 end
 
+-- If neither a wait nor a new run can help, the script's next write must report the failure.
+local function note_failed_flush(opened, file, reason)
+  note_blocked(opened, file)
+  opened:note_failure(file_failure.of_write(reason))
+  if not opened.truncates or opened.watched[file] then return end
+  local path = opened.paths[file]
+  local lacks_space = opened.is_waiting[file] or path and core.check_stream_space(file, path, 1)
+  if not lacks_space then core.unbuffer_stream(file) end
+end
+
 local function flush_file(opened, file)
   check_file(opened, file)
   if not opened.is_writable[file] then return end
   local reason = core.flush_stream(file, opened.paths[file])
-  if reason then
-    note_blocked(opened, file)
-    opened:note_failure(file_failure.of_write(reason))
-  end
+  if reason then note_failed_flush(opened, file, reason) end
   if opened.tracked[file] then opened.tracked[file] = "empty" end
   opened.has_lost_output[file] = nil
   opened:end_wait(file)
@@ -118,6 +125,15 @@ function file_buffers.reopen_deleted(opened)
   if not next(opened.was_blocked) then return end
   for file, path in pairs(opened.paths) do
     if opened.was_blocked[file] or core.is_stream_lost(file) then core.reopen_stream(file, path) end
+  end
+end
+
+--- Call it before each step, so that no output is buffered for a command that has ended.
+---@param opened sediment.job.opened_files
+function file_buffers.check_pipes(opened)
+  for file in pairs(opened.tracked) do
+    local reason = not opened.paths[file] and core.check_stream_space(file, nil, 1)
+    if reason then note_failed_flush(opened, file, reason) end
   end
 end
 

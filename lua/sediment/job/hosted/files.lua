@@ -7,33 +7,44 @@ local transient = require "sediment.base.transient"
 local OWN_OUTPUT_DROPPED = "a write to a file that the script opened has failed, and the job " ..
   "commits its record; assert each write, flush and close"
 local VIEWS_CONTINUE = "; the views continue"
-local NO_RETRY = '; the job would retry if the script wrote only to files of the mode "a"'
+local NOT_REPEATED = "; the job commits without that output, since a new run might empty a file " ..
+  'of the mode "w" or start a command again'
+local WARNING_INTERVAL_MS = 60000
 
 ---@class sediment.job.files
 ---@field opened sediment.job.opened_files shared with the script's other jobs
 ---@field known_failures integer those that no longer concern this job
----@field has_warned? boolean
+---@field warned_ms table<string, integer> when it has last logged each warning
 local Files = {}
 Files.__index = Files
 
 ---@param opened sediment.job.opened_files
 ---@return sediment.job.files
 function Files.new(opened)
-  return setmetatable({ opened = opened, known_failures = opened.failures }, Files)
+  return setmetatable({ opened = opened, known_failures = opened.failures, warned_ms = {} }, Files)
 end
 
 --- Whether output has been lost since the job's last commit.
 ---@return boolean
 function Files:has_failed() return self.opened.failures > self.known_failures end
 
+--- Whether a new run must write that output again. It must not if it might empty a file that has
+--- committed output. The script then decides: only an error that it raises prevents the commit.
+---@return boolean
+function Files:must_repeat() return self:has_failed() and not self.opened.truncates end
+
 -- ---- calls of the script ----
 
-function Files:begin_step() file_buffers.reopen_deleted(self.opened) end
+---@param has_batches boolean the script has `on_batch`, whose own calls find an ended command
+function Files:begin_step(has_batches)
+  file_buffers.reopen_deleted(self.opened)
+  if not has_batches then file_buffers.check_pipes(self.opened) end
+end
 
---- Call it between two records. Returns false if the job must wait for disk space, or has lost
---- output, so that further records would only be repeated.
+--- Call it between two records. Returns false if the job must wait for disk space, or if further
+--- records would only be repeated.
 ---@return boolean
-function Files:make_room() return file_buffers.make_room(self.opened) and not self:has_failed() end
+function Files:make_room() return file_buffers.make_room(self.opened) and not self:must_repeat() end
 
 --- Wraps on_record, so that `make_room` precedes each call.
 ---@param on_record function
@@ -65,27 +76,31 @@ end
 
 -- ---- commits ----
 
-local function warn_once(self, notify, message)
-  if not self.has_warned then notify(message, "warning") end
-  self.has_warned = true
+local function warn(self, notify, message)
+  local now, warned_ms = core.monotonic_ms(), self.warned_ms[message]
+  if warned_ms and now - warned_ms < WARNING_INTERVAL_MS then return end
+  self.warned_ms[message] = now
+  notify(message, "warning")
 end
 
---- Once a flush has failed, it fails until `forget_failures`. A failure is transient, unless a new
---- run would empty a file that has committed output.
+--- If a new run must repeat the output, it fails until `forget_failures`.
 ---@param notify sediment.notify
 ---@return true?, string?, string?
 function Files:flush(notify)
   local opened = self.opened
   file_buffers.flush(opened)
-  local commits_all_the_same = opened.has_dropped_own_output and not self:has_failed()
-  if commits_all_the_same then warn_once(self, notify, OWN_OUTPUT_DROPPED) end
+  local has_dropped_own_output = opened.has_dropped_own_output
   opened.has_dropped_own_output = false
-  if not self:has_failed() then
-    opened:forget_blocked()
-    return true
+  if self:must_repeat() then return transient.fail(assert(opened.last_failure), "io") end
+
+  if self:has_failed() then
+    warn(self, notify, opened.last_failure .. NOT_REPEATED)
+  elseif has_dropped_own_output then
+    warn(self, notify, OWN_OUTPUT_DROPPED)
   end
-  if opened.truncates then return nil, opened.last_failure .. NO_RETRY, "io" end
-  return transient.fail(assert(opened.last_failure), "io")
+  self.known_failures = opened.failures
+  opened:forget_blocked()
+  return true
 end
 
 --- Flushes the files, and returns their last failure. Call it if the job is about to repeat all
@@ -105,7 +120,7 @@ end
 function Files:flush_logs(notify)
   local failure = self:forget_failures()
   self.opened:forget_blocked()
-  if failure then warn_once(self, notify, failure .. VIEWS_CONTINUE) end
+  if failure then warn(self, notify, failure .. VIEWS_CONTINUE) end
   return true
 end
 

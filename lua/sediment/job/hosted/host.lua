@@ -48,7 +48,7 @@ local function watch_files(host, files, has_views)
   function host.watch_files(...) return files:watch_records(...) end
   function host.check_files() file_buffers.check(files.opened) end
   function host.has_lost_output() return files:has_failed() end
-  function host.can_repeat_output() return not files.opened.truncates end
+  function host.must_repeat_output() return files:must_repeat() end
   function host.begin_call() files:begin_call() end
   function host.end_call(has_failed) return files:end_call(has_failed) end
 end

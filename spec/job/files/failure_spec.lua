@@ -1,0 +1,212 @@
+-- Output of a job's script that is lost, and the failures of the script's own calls.
+local disk = require "disk"
+local fixture = require "job.files.fixture"
+local scripts = require "scripts"
+local sediment = require "sediment"
+
+local EXPORT, committed = fixture.EXPORT, fixture.committed
+local create_fifo, exported = fixture.create_fifo, fixture.exported
+local fill_disk, free_disk = fixture.fill_disk, fixture.free_disk
+local start, write = fixture.start, fixture.write
+
+describe("a script file of store:job whose output fails", function()
+  local input, directory
+
+  before_each(function()
+    fixture.begin()
+    input, directory = fixture.input, fixture.directory
+  end)
+  after_each(fixture.cleanup)
+
+  -- The file that the script has open is full, but no longer has that name, so no wait can help.
+  -- The job does not reopen it, because the script could read it.
+  local LOST_FILE = "local out = io.open(PATH, '%s+') os.remove(PATH)"
+
+  -- Appends three more records once the script's command has ended, in a host that SIGPIPE would
+  -- kill. Returns the result of job:wait, the commit, and the number of warnings.
+  local function outlive_command(script)
+    disk.write(directory .. "host.lua", ([[local store = assert(require("sediment").open %q)
+      local job = assert(store:job %q)
+      assert(job:wait())
+      io.open(%q):read "*a"
+      for _ = 1, 3 do assert(store:topic "t":append(nil, "x")) end
+      print(job:wait(), store:group "g".offsets.t[0].offset, #job:stats().warnings)]])
+      :format(fixture.path, script, directory .. "out"))
+    local command = "env --default-signal=PIPE %s '%shost.lua' 2> /dev/null"
+    return (scripts.shell(command:format(disk.lua(), directory)):gsub("\t", " "):gsub("\n", ""))
+  end
+
+  for title, fields in pairs { ["without state"] = "", ["with tables"] = "tables = { n = {} }," } do
+    local ASSERTING = "on_record = function(r) assert(out:write(r.value)) end"
+
+    it("has a job " .. title .. " warn if a new run would empty its file", function()
+      fill_disk()
+      local job = start(write(LOST_FILE:format "w", fields .. EXPORT))
+      assert(job:wait(60000))
+      assert.equal(3, committed())
+      assert.matches("No space.*commits without that output", job:stats().warnings[1])
+    end)
+
+    it("has a job " .. title .. " stop at the next asserted write to that file", function()
+      for _ = 4, 9 do assert(input:append(nil, ("x"):rep(1000))) end
+      fill_disk()
+      fixture.fails("script", "No space", write(LOST_FILE:format "w", fields .. ASSERTING))
+      assert.equal(0, committed())
+    end)
+
+    it("has a job " .. title .. " continue if it ignores a write that drops a buffer", function()
+      local export = [[on_record = function(r)
+        local is_full = r.offset == 1 -- The disk fills after the job has checked it.
+        if is_full then require("sediment.core").reopen_stream(out, "/dev/full") end
+        out:write(r.value:rep(is_full and 9000 or 1))
+      end]]
+      local stats = assert(fixture.drain(write("local out = io.open(PATH, 'w')", fields .. export)))
+      assert.same({ 3, "3" }, { committed(), exported() })
+      assert.matches("commits without that output", stats.warnings[1])
+    end)
+
+    for how, expected in pairs { [EXPORT] = "true 6 1", [ASSERTING] = "nil 3 0" } do
+      it(("lets a job %s decide if its command ends: %s"):format(title, expected), function()
+        create_fifo() -- The command opens it once it has closed its input.
+        local opening = "local out = io.popen('head -c 3 > /dev/null; exec <&- > ' .. PATH, 'w')"
+        local script = write(opening, fields .. how)
+        assert.equal(expected, outlive_command(script))
+      end)
+    end
+  end
+
+  -- LuaJIT compiles the function, and compiled code does not see that its write has failed.
+  for title, script in pairs {
+    ["in a hot loop"] = {},
+    ["with tables"] = { fields = "tables = { n = {} }," },
+    ["with dead letters"] = { fields = "dead_letter = 'dead'," },
+    ["before a close"] = { fields = "on_commit = function() out:close() end,", closes = true },
+    ["with a line buffer"] = { top_level = "out:setvbuf 'line'" },
+  } do
+    it("commits no record whose output a failed write has dropped, " .. title, function()
+      for n = 4, 900 do assert(input:append(nil, ("%020d"):format(n))) end
+      fill_disk()
+      local export = "on_record = function(r) assert(out:write(r.value, '\\n')) end"
+      local top_level = "local out = io.open(PATH, 'a') " .. (script.top_level or "")
+      local job = start(write(top_level, (script.fields or "") .. export))
+      repeat job:run(5) until job:stats().error
+      assert.equal(0, committed())
+      free_disk()
+      local is_done = job:wait(60000)
+      job:close()
+      local line_count = select(2, exported():gsub("\n", ""))
+      assert.is_true(line_count >= committed())
+      assert.is_true(script.closes or (is_done and committed() == 900))
+    end)
+  end
+
+  it("sees the failure of its own flush in a hot loop", function()
+    for n = 4, 1000 do assert(input:append(nil, tostring(n))) end
+    fill_disk()
+    local export = "on_record = function(r) out:write(r.value:sub(4)) assert(out:flush()) end"
+    fixture.fails("script", "No space", write("local out = io.open(PATH, 'w')", export))
+    assert.equal(999, committed())
+  end)
+
+  -- Neither the script's words nor its hooks may decide whether it sees a failure.
+  for title, script in pairs {
+    ["and has on_commit"] = { flush = "out:flush()", fields = "on_commit = function() end," },
+    ["by a computed name"] = { flush = "out['flu' .. 'sh'](out)", fields = "" },
+  } do
+    it("repeats no record if it handles a failed flush, " .. title, function()
+      for n = 4, 1000 do assert(input:append(nil, tostring(n))) end
+      fill_disk()
+      local export = [[on_record = function(r)
+        out:write(r.value:sub(3))
+        if not %s then OUT = OUT + 1 end
+      end]]
+      local fields = script.fields .. export:format(script.flush)
+      assert(fixture.drain(write("OUT = OUT or 0 local out = io.open(PATH, 'w')", fields)))
+      assert.same({ 1000, 901 }, { committed(), rawget(_G, "OUT") })
+    end)
+  end
+
+  it("sees a failed flush of a file that an earlier job has opened", function()
+    for n = 4, 1000 do assert(input:append(nil, tostring(n))) end
+    fill_disk()
+    local export = "on_record = function(r) OUT:write(r.value:sub(4)) assert(OUT:flush()) end"
+    local path = write("OUT = OUT or io.open(PATH, 'w')", export)
+    assert(sediment.job_script(path))
+    fixture.fails("script", "No space", path)
+    assert.equal(999, committed())
+  end)
+
+  for call, code in pairs {
+    flush = "out:write(r.value) out:flush()",
+    close = "local f = io.open(PATH, 'a') f:write(r.value) f:close()",
+  } do
+    local export = "on_record = function(r) " .. code .. " end"
+
+    it("continues with a warning after a failure of its own " .. call, function()
+      fill_disk()
+      local stats = assert(fixture.drain(write("local out = io.open(PATH, 'a')", export)))
+      assert.same({ 3, 1 }, { committed(), #stats.warnings })
+      assert.matches("the job commits its record", stats.warnings[1])
+    end)
+
+    it("gets no warning after a successful " .. call, function()
+      local stats = assert(fixture.drain(write("local out = io.open(PATH, 'a')", export)))
+      assert.same({ "123", {} }, { exported(), stats.warnings })
+    end)
+  end
+
+  it("commits no earlier record after it has failed on a write", function()
+    fill_disk()
+    local export = "on_record = function(r) assert(out:write(('.'):rep(1 + r.offset * 9000))) end"
+    fixture.fails("script", "No space", write(LOST_FILE:format "w", export))
+    assert.equal(0, committed())
+  end)
+
+  for _, hook in ipairs { "on_tick", "on_commit" } do
+    it("is stopped if an asserted close in " .. hook .. " has met a full disk", function()
+      fill_disk()
+      local fields = [[on_record = function() end, %s %s = function()
+        local out = io.open(PATH, 'a') out:write "x" assert(out:close()) end]]
+      local job = start(write("", fields:format(hook == "on_tick" and "tick_ms = 1," or "", hook)))
+      repeat job:run(5) until job:stats().error
+      assert.same({ "failed", "script" }, { job:stats().state, job:stats().code })
+      assert.matches("No space", job:stats().error)
+    end)
+  end
+
+  for title, code in pairs {
+    flush = "out:write(r.value) assert(out:flush())",
+    close = "out:write(r.value) assert(out:close())",
+    ["large write"] = "assert(out:write(r.value:rep(9000))) out:close()",
+  } do
+    -- The function cannot be called for the same record again.
+    it("is stopped before a record whose asserted " .. title .. " has met a full disk", function()
+      fill_disk()
+      local export = [[on_record = function(r)
+        if seen[r.value] then return end
+        seen[r.value] = true
+        local out = io.open(PATH, 'a') %s
+      end]]
+      local path = write("local seen = {}", export:format(code))
+      fixture.fails("script", "No space", path)
+      assert.equal(0, committed())
+      free_disk()
+      assert(fixture.drain(path))
+      assert.matches("^1+2+3+$", exported())
+    end)
+  end
+
+  it("commits no earlier record after an asserted close has dropped its output", function()
+    fill_disk()
+    local rotate = [[on_record = function(r) out:write(r.value)
+      if r.offset == 1 then assert(out:close()) end end]]
+    fixture.fails("script", "No space", write(LOST_FILE:format "a", rotate))
+    assert.equal(0, committed())
+  end)
+
+  it("may handle the failure of a file without a buffer", function()
+    fill_disk()
+    assert(start(write("local out = io.open(PATH, 'a') out:setvbuf 'no'", EXPORT)):wait())
+    assert.equal(3, committed())
+  end)
+end)

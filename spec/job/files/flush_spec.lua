@@ -1,0 +1,123 @@
+-- The `io` of a script of store:job, and the flush of what that has opened.
+local disk = require "disk"
+local fixture = require "job.files.fixture"
+local sediment = require "sediment"
+
+local EXPORT, exported = fixture.EXPORT, fixture.exported
+local fill_disk, start = fixture.fill_disk, fixture.start
+local write = fixture.write
+
+describe("a script file of store:job", function()
+  local store, input, directory
+
+  before_each(function()
+    fixture.begin()
+    store, input, directory = fixture.store, fixture.input, fixture.directory
+  end)
+  after_each(fixture.cleanup)
+
+  for title, opening in pairs {
+    ["io.open"] = "io.open(PATH, 'a')", ["io.output"] = "io.output(PATH)",
+    ["the module io"] = "require('io').open(PATH, 'a')",
+  } do
+    it("has a file of " .. title .. " flushed before a commit", function()
+      local job = start(write("local out = " .. opening, EXPORT))
+      io.output(io.stdout)
+      assert(job:wait())
+      assert.equal("123", exported())
+    end)
+  end
+
+  it("leaves the program's io and files alone, and has all of that library", function()
+    local before, own = {}, assert(io.open(directory .. "own", "w"))
+    for name, value in pairs(io) do before[name] = value end
+    own:write "buffered"
+    local listing = "OUT = {} for name in pairs(io) do OUT[name] = _G.io[name] end"
+    assert(start(write(listing, "on_record = function() end")):wait())
+    assert.same({ before, before, "" }, { io, rawget(_G, "OUT"), disk.read(directory .. "own") })
+    own:close()
+  end)
+
+  it("finds the fields of io without metamethods", function()
+    local listing = [[OUT = {} for name in next, io do OUT[name] = rawget(io, name) and true end
+      rawset(io, "extra", 1) OUT.extra = io.extra == 1 and _G.io.extra == 1 or nil
+      assert(next { 7 } == 1 and rawget({ 7 }, 1) == 7 and rawset({}, 1, 7)[1] == 7)]]
+    finally(function() rawset(io, "extra", nil) end)
+    assert(start(write(listing, "on_record = function() end")):wait())
+    local expected = { extra = true }
+    for name in pairs(io) do expected[name] = true end
+    assert.same(expected, rawget(_G, "OUT"))
+  end)
+
+  it("has its changes to io reach the program", function()
+    local before = io.stderr
+    finally(function() rawset(io, "stderr", before) end)
+    assert(start(write("io.stderr = io.stdout", "on_record = function() end")):wait())
+    assert.equal(io.stdout, io.stderr)
+  end)
+
+  it("restores the program's own function", function()
+    local before, swap = io.open, "local open = io.open io.open = print io.open = open"
+    assert(start(write(swap, "on_record = function() end")):wait())
+    assert.equal(before, io.open)
+  end)
+
+  it("may wrap pairs itself", function()
+    local before = pairs
+    finally(function() rawset(_G, "pairs", before) end)
+    local wrap = "local inner = pairs function pairs(t) return inner(t) end "
+    start(write(wrap .. "for name in pairs(io) do OUT = name end", EXPORT))
+    assert.is_not_nil(io[rawget(_G, "OUT")])
+  end)
+
+  it("uses the program's present pairs", function()
+    local before = pairs
+    finally(function() rawset(_G, "pairs", before) end)
+    local script = assert(sediment.job_script(write("OUT = io and pairs(_G)", EXPORT)))
+    rawset(_G, "pairs", function(t) if t == _G then return "replaced" end return before(t) end)
+    start(script)
+    assert.equal("replaced", rawget(_G, "OUT"))
+  end)
+
+  describe("with views", function()
+    local function build()
+      local rows = assert(store:kv("rows", { format = "json" }))
+      for n = 1, 3 do assert(rows:put("k" .. n, n)) end
+      disk.write(directory .. "v.lua", ([[local out = io.open(%q, "a")
+        local function copy(row) out:write(row) return row end
+        local views = { copy = { from = "rows", map = copy } }
+        return { group = "g", format = "json", views = views }]])
+        :format(directory .. "out"))
+      local job = start(directory .. "v.lua")
+      assert(job:wait(60000))
+      assert.equal(3, store:kv("copy", { format = "json" }):get "k3")
+      return job:stats().warnings
+    end
+
+    it("has its file flushed", function() assert.same({ {}, 3 }, { build(), #exported() }) end)
+
+    it("builds them with a warning if its file is full", function()
+      fill_disk()
+      assert.matches("No space.*the views continue$", table.concat(build(), "\n"))
+    end)
+  end)
+
+  it("has the files that it has dropped collected once descriptors run out", function()
+    for n = 4, 300 do assert(input:append(nil, "x")) end
+    local script = write("collectgarbage 'stop'", [[on_record = function(r)
+      local out = assert(io.open(PATH, 'a')) out:write(r.value) out:flush() end]])
+    disk.write(directory .. "app.lua", ([[local store = assert(require("sediment").open %q)
+      assert(assert(store:job %q):wait())]]):format(fixture.path, script))
+    assert.equal(0, disk.run(("ulimit -n 128; %s '%sapp.lua'"):format(disk.lua(), directory)))
+    assert.equal(300, #exported())
+  end)
+
+  it("has a file checked that the collector has just closed", function()
+    local core, file = require "sediment.core", assert(io.open(directory .. "out", "w"))
+    file:write "x"
+    file:close()
+    assert.is_nil((core.take_stream_error(file)))
+    assert.is_nil((core.flush_stream(file)))
+    assert.is_nil((core.check_stream_space(file, directory .. "out", 1)))
+  end)
+end)
