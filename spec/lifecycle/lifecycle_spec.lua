@@ -13,6 +13,7 @@ local EVENTS = { -- and an operation that can cause each
   ["consumers with a lease"] = "consume",
   ["retries after disk"] = "disturb",
   ["retries after descriptors"] = "disturb",
+  ["retries after export"] = "disturb",
   ["retries after writer"] = "disturb",
   ["retries of a job with a cache"] = "cached_job",
   ["views compared"] = "views",

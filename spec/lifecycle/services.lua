@@ -1,7 +1,8 @@
--- The background work of one process, which nobody restarts or repairs: four jobs, a queue, a
+-- The background work of one process, which nobody restarts or repairs: five jobs, a queue, a
 -- mirror and two following tables. Its loop runs only during a step. operations/unattended.lua
 -- disturbs it, and checks its results.
 local exhaust = require "exhaust"
+local lfs = require "lfs"
 local new_loop = require "lifecycle.loop"
 
 local Services = {}
@@ -86,6 +87,9 @@ local function start(self, must)
   for _, script in ipairs { counter(self), mailer(self), greeter(self), shipper(self) } do
     self.jobs[script.group] = must(store:job(script))
   end
+  if self.jobs.shipper then -- Release 0.8.0 does not flush a script's files either.
+    self.jobs.exporter = must(store:job(package.searchpath("lifecycle.exporter", package.path)))
+  end
   self.queue = must(store:queue("events", {
     group = "handlers", lease_ms = "3s", backoff_ms = "100ms", attempts = 1000,
   }))
@@ -155,10 +159,22 @@ local function flag(name)
   end
 end
 
+-- The exporter rotates to a file without space.
+local function fill_export()
+  local is_moved = os.rename("exported", "exported.kept")
+  assert(lfs.link("/dev/full", "exported", true))
+  rawset(_G, "IS_ROTATING", true)
+  return function()
+    assert(os.remove "exported")
+    if is_moved then assert(os.rename("exported.kept", "exported")) end
+    rawset(_G, "IS_ROTATING", false)
+  end
+end
+
 --- Each begins a disturbance, and returns the function that ends it.
 Services.DISTURBANCES = {
   disk = exhaust.disk, descriptors = exhaust.descriptors, writer = flag "has_other_writer",
-  clock = flag "is_clock_ahead",
+  clock = flag "is_clock_ahead", export = fill_export,
   append = function(self)
     self.mails:append_async("too large", ("x"):rep(2 * 1024 * 1024))
     return function() end
@@ -178,6 +194,14 @@ local function column(self, name, index)
   return list
 end
 
+local function exported()
+  local file, list = io.open "exported", {}
+  if not file then return list end
+  for line in file:lines() do list[#list + 1] = line end
+  file:close()
+  return list
+end
+
 --- What the work has produced, its states, and the lines that it has logged since the last call.
 function Services:report()
   local report = {
@@ -186,7 +210,7 @@ function Services:report()
     memory = contents(self.memory), shared = contents(self.shared),
     mails = column(self, "mails", "key"), mail_counts = column(self, "mails"),
     handled = column(self, "handled", "key"), mirrored = column(self, "mirrored_events"),
-    shipped = column(self, "shipped"),
+    shipped = column(self, "shipped"), exported = exported(),
     dead = #column(self, "uncounted") + #column(self, "unmailed")
       + #column(self, "events.handlers.dead"),
   }

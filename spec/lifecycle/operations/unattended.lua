@@ -104,6 +104,14 @@ local function distinct(list)
   return result
 end
 
+-- A restore takes back events, but not their export.
+local function among(wanted, list)
+  local is_wanted, result = {}, {}
+  for _, item in ipairs(wanted) do is_wanted[item] = true end
+  for _, item in ipairs(list) do result[#result + 1] = is_wanted[item] and item or nil end
+  return result
+end
+
 local function live(values)
   local result = {}
   for key, value in pairs(values) do result[key] = value ~= "gone" and value or nil end
@@ -133,7 +141,9 @@ local function first_behind(world, report)
   local is_restarted = known.runs > 1
   local mails = is_restarted and distinct(report.mails) or report.mails
   local shipped = is_restarted and distinct(report.shipped) or report.shipped
+  local exported = table.concat(among(values, distinct(report.exported)), " ")
   local results = {
+    exporter = report.states.exporter and { exported, table.concat(values, " ") },
     counter = { model.describe(report.counts), model.describe(counts_of(known.events)) },
     mailer = { table.concat(mails, " "), table.concat(values, " ") },
     greeter = { live(report.greeted), settings },
