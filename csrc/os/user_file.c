@@ -16,9 +16,6 @@
 
 enum { FILE_MAX = 16 << 20 };
 
-/* Below this much free space, other writers could take the rest between a check and its write. */
-enum { SPACE_MARGIN = 64 << 20 };
-
 /* nginx removes HOME from the environment of its workers. */
 void sdm_user_file_path(const char *path, char *out, size_t size) {
   char buffer[4096];
@@ -61,8 +58,8 @@ static bool lacks_space(int fd, const struct stat *info, size_t size) {
   if (S_ISCHR(info->st_mode)) return write(fd, "", 0) < 0 && errno == ENOSPC;
   struct statvfs disk;
   if (!S_ISREG(info->st_mode) || fstatvfs(fd, &disk) != 0) return false;
-  if ((uint64_t)disk.f_bavail * disk.f_frsize >= size + SPACE_MARGIN) return false;
-  /* The bytes may also fit into the file's last block, or into the blocks reserved for root. */
+  if ((uint64_t)disk.f_bavail * disk.f_frsize >= size) return false;
+  /* The bytes may still fit into the file's last block, or into the blocks reserved for root. */
   return fallocate(fd, FALLOC_FL_KEEP_SIZE, info->st_size, (off_t)size) != 0 && errno == ENOSPC;
 }
 
@@ -83,6 +80,12 @@ int sdm_user_file_check_write(int fd, size_t size) {
   if (lacks_space(fd, &opened, size)) return ENOSPC;
   if (exceeds_size_limit(&opened, size)) return EFBIG;
   return lacks_reader(fd, &opened) ? EPIPE : 0;
+}
+
+bool sdm_user_file_can_overwrite(int fd, int64_t end) {
+  struct stat opened;
+  bool appends = fcntl(fd, F_GETFL) & O_APPEND;
+  return !appends && fstat(fd, &opened) == 0 && S_ISREG(opened.st_mode) && end <= opened.st_size;
 }
 
 bool sdm_user_file_has_path(int fd, const char *path) {
@@ -113,10 +116,6 @@ bool sdm_user_file_reopen(int fd, const char *path, bool is_readable) {
   if (sdm_user_file_is_deleted(fd)) open_in_place(fd, "/dev/full", O_WRONLY);
   int create = S_ISFIFO(opened.st_mode) ? 0 : O_CREAT;
   return open_in_place(fd, path, (is_readable ? O_RDWR : O_WRONLY) | create);
-}
-
-void sdm_user_file_avoid_sigpipe(int fd) {
-  if (sdm_user_file_check_write(fd, 1) == EPIPE) open_in_place(fd, "/dev/null", O_RDONLY);
 }
 
 int sdm_user_directory_open(const char *path) {

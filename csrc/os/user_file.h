@@ -23,6 +23,9 @@ bool sdm_user_file_matches(int directory, const char *name, size_t size, struct 
 ** exceed the process's limit, EPIPE for a pipe without a reader, or 0. */
 int sdm_user_file_check_write(int fd, size_t size);
 
+/* Whether a write that ends at this position leaves the file's size as it is. */
+bool sdm_user_file_can_overwrite(int fd, int64_t end);
+
 bool sdm_user_file_has_path(int fd, const char *path);
 
 bool sdm_user_file_is_deleted(int fd);
@@ -30,9 +33,6 @@ bool sdm_user_file_is_deleted(int fd);
 /* If a file that is write-only or appends no longer has that path, this opens the path in its
 ** place, for appending. Returns whether it has. A deleted file is freed in either case. */
 bool sdm_user_file_reopen(int fd, const char *path, bool is_readable);
-
-/* If that is a pipe without a reader, writes to it fail with EBADF from now on. */
-void sdm_user_file_avoid_sigpipe(int fd);
 
 /* Returns a descriptor for sdm_user_file_matches, or -1, in which no file matches. */
 int sdm_user_directory_open(const char *path);

@@ -77,12 +77,20 @@ static int push_error(lua_State *L, int error) {
   return 1;
 }
 
+/* Whether those bytes, which begin with its buffer, only replace some that the file has. */
+static bool overwrites(FILE *stream, size_t size) {
+  off_t buffer_end = ftello(stream);
+  off_t end = buffer_end + (off_t)(size - __fpending(stream));
+  return buffer_end >= 0 && sdm_user_file_can_overwrite(fileno(stream), end);
+}
+
 /* Returns why the stream cannot take that many bytes yet, or 0 if it can, or if no wait would help.
 ** A readable file is not reopened here: its script may need the old contents, so it must fail. */
 static int prepare_write(FILE *stream, const char *path, size_t size) {
   int fd = fileno(stream);
   int error = sdm_user_file_check_write(fd, size);
-  if (!error || !path || sdm_user_file_has_path(fd, path)) return error;
+  if (!error || overwrites(stream, size)) return 0;
+  if (!path || sdm_user_file_has_path(fd, path)) return error;
   if (__freadable(stream)) return 0;
   if (sdm_user_file_reopen(fd, path, false)) return sdm_user_file_check_write(fd, size);
   return error == EPIPE ? error : 0; /* The reader of a FIFO may create it again. */
@@ -111,16 +119,6 @@ static int check_stream_space(lua_State *L) {
   if (!stream) return 0;
   size_t size = __fpending(stream) + more + (has_line_buffer(stream) ? LINE_ROOM : 0);
   return push_error(L, size > 0 ? prepare_write(stream, path, size) : 0);
-}
-
-/* core.unbuffer_stream(file) drops its buffer, so that each further write reports its failure. */
-static int unbuffer_stream(lua_State *L) {
-  FILE *stream = open_stream(L, 1);
-  if (!stream) return 0;
-  __fpurge(stream);
-  setvbuf(stream, NULL, _IONBF, 0);
-  sdm_user_file_avoid_sigpipe(fileno(stream));
-  return 0;
 }
 
 /* core.reopen_stream(file, path or nil); see sdm_user_file_reopen */
@@ -207,7 +205,6 @@ const luaL_Reg sdml_streams_functions[] = {
     {"have_streams_changed", have_streams_changed},
     {"flush_stream", flush_stream},
     {"check_stream_space", check_stream_space},
-    {"unbuffer_stream", unbuffer_stream},
     {"reopen_stream", reopen_stream},
     {"is_stream_lost", is_stream_lost},
     {"take_enospc", take_enospc},

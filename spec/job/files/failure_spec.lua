@@ -22,57 +22,68 @@ describe("a script file of store:job whose output fails", function()
   -- The job does not reopen it, because the script could read it.
   local LOST_FILE = "local out = io.open(PATH, '%s+') os.remove(PATH)"
 
-  -- Appends three more records once the script's command has ended, in a host that SIGPIPE would
-  -- kill. Returns the result of job:wait, the commit, and the number of warnings.
-  local function outlive_command(script)
+  it("stops after a failed flush if a new run would empty its file", function()
+    fill_disk()
+    fixture.fails("io", 'would retry if .* mode "a"', write(LOST_FILE:format "w", EXPORT))
+    assert.equal(0, committed())
+  end)
+
+  it("stops after a failed flush if a new run would start its command again", function()
+    fill_disk()
+    local path = write(LOST_FILE:format "a" .. " io.popen('true', 'w'):close()", EXPORT)
+    fixture.fails("io", 'would retry if .* mode "a"', path)
+  end)
+
+  -- The disk fills after the job has checked it, so the second record drops the first one's output.
+  local DROPPING = [[on_record = function(r)
+    local is_full = r.offset == 1
+    if is_full then require("sediment.core").reopen_stream(out, "/dev/full") end
+    %s(out:write(r.value:rep(is_full and 9000 or 1)))
+  end]]
+
+  for title, fields in pairs { ["without state"] = "", ["with tables"] = "tables = { n = {} }," } do
+    it("has a job " .. title .. " continue if it ignores a write that drops a buffer", function()
+      local path = write("local out = io.open(PATH, 'w')", fields .. DROPPING:format "type")
+      local stats = assert(fixture.drain(path))
+      assert.same({ 3, "3" }, { committed(), exported() })
+      assert.matches("the job commits its record", stats.warnings[1])
+    end)
+
+    it("has a job " .. title .. " commit nothing if that write makes a dead letter", function()
+      local asserting = fields .. "dead_letter = 'dead', " .. DROPPING:format "assert"
+      fixture.fails("io", "would retry", write("local out = io.open(PATH, 'w')", asserting))
+      assert.equal(0, committed())
+    end)
+  end
+
+  -- Appends three more records once the script's command has ended. Returns the result of job:wait,
+  -- the commit, and the number of warnings. `signal` is "default" or "ignore", for SIGPIPE.
+  local function outlive_command(fields, signal)
+    create_fifo() -- The command opens it once it has closed its input.
+    local opening = "local out = io.popen('head -c 3 > /dev/null; exec <&- > ' .. PATH, 'w')"
     disk.write(directory .. "host.lua", ([[local store = assert(require("sediment").open %q)
       local job = assert(store:job %q)
       assert(job:wait())
       io.open(%q):read "*a"
       for _ = 1, 3 do assert(store:topic "t":append(nil, "x")) end
-      print(job:wait(), store:group "g".offsets.t[0].offset, #job:stats().warnings)]])
-      :format(fixture.path, script, directory .. "out"))
-    local command = "env --default-signal=PIPE %s '%shost.lua' 2> /dev/null"
-    return (scripts.shell(command:format(disk.lua(), directory)):gsub("\t", " "):gsub("\n", ""))
+      print(job:wait(), store:group "g".offsets.t[0].offset, #job:stats().warnings)
+      io.flush()]]):format(fixture.path, write(opening, fields), directory .. "out"))
+    local command = "(env --%s-signal=PIPE %s '%shost.lua'; true) 2> /dev/null"
+    local output = scripts.shell(command:format(signal, disk.lua(), directory))
+    return (output:gsub("\t", " "):gsub("\n", ""))
   end
 
-  for title, fields in pairs { ["without state"] = "", ["with tables"] = "tables = { n = {} }," } do
-    local ASSERTING = "on_record = function(r) assert(out:write(r.value)) end"
+  it("continues with a warning and without SIGPIPE once its command has ended", function()
+    assert.equal("true 6 1", outlive_command("tables = { n = {} }, " .. EXPORT, "default"))
+  end)
 
-    it("has a job " .. title .. " warn if a new run would empty its file", function()
-      fill_disk()
-      local job = start(write(LOST_FILE:format "w", fields .. EXPORT))
-      assert(job:wait(60000))
-      assert.equal(3, committed())
-      assert.matches("No space.*commits without that output", job:stats().warnings[1])
+  for place, fields in pairs {
+    on_record = "on_record = function(r) out:write(r.value) assert(out:flush()) end",
+    on_commit = EXPORT .. ", on_commit = function() assert(out:flush()) end",
+  } do
+    it("learns from its own flush in " .. place .. " that its command has ended", function()
+      assert.equal("nil 3 0", outlive_command(fields, "ignore"))
     end)
-
-    it("has a job " .. title .. " stop at the next asserted write to that file", function()
-      for _ = 4, 9 do assert(input:append(nil, ("x"):rep(1000))) end
-      fill_disk()
-      fixture.fails("script", "No space", write(LOST_FILE:format "w", fields .. ASSERTING))
-      assert.equal(0, committed())
-    end)
-
-    it("has a job " .. title .. " continue if it ignores a write that drops a buffer", function()
-      local export = [[on_record = function(r)
-        local is_full = r.offset == 1 -- The disk fills after the job has checked it.
-        if is_full then require("sediment.core").reopen_stream(out, "/dev/full") end
-        out:write(r.value:rep(is_full and 9000 or 1))
-      end]]
-      local stats = assert(fixture.drain(write("local out = io.open(PATH, 'w')", fields .. export)))
-      assert.same({ 3, "3" }, { committed(), exported() })
-      assert.matches("commits without that output", stats.warnings[1])
-    end)
-
-    for how, expected in pairs { [EXPORT] = "true 6 1", [ASSERTING] = "nil 3 0" } do
-      it(("lets a job %s decide if its command ends: %s"):format(title, expected), function()
-        create_fifo() -- The command opens it once it has closed its input.
-        local opening = "local out = io.popen('head -c 3 > /dev/null; exec <&- > ' .. PATH, 'w')"
-        local script = write(opening, fields .. how)
-        assert.equal(expected, outlive_command(script))
-      end)
-    end
   end
 
   -- LuaJIT compiles the function, and compiled code does not see that its write has failed.

@@ -235,6 +235,17 @@ describe("a script file of store:job whose output is full", function()
     assert.equal("#123", exported())
   end)
 
+  it("needs no space to overwrite bytes that its file has", function()
+    local core, path = require "sediment.core", directory .. "out"
+    disk.write(path, "..")
+    local file, restore = assert(io.open(path, "r+")), exhaust.disk()
+    local within = core.check_stream_space(file, path, 2)
+    local beyond = core.check_stream_space(file, path, 3)
+    restore()
+    file:close()
+    assert.same({ nil, "File too large" }, { within, beyond })
+  end)
+
   it("waits while the file would exceed the process's limit", function()
     local fields = [[on_record = function(r) out:write(r.value) OUT() end]]
     local restore

@@ -181,7 +181,7 @@ function schedule.await_space(run)
   end
   schedule.require_space(run)
   run.has_called_hook_in_wait = false
-  if run.host.must_repeat_output() then must(run.host.flush_output()) end -- This ends the run.
+  if run.host.has_lost_output() then must(run.host.flush_output()) end -- This ends the run.
 end
 
 -- A batch is not sent by the clock while there are records to fill it with.

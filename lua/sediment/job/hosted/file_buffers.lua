@@ -3,6 +3,9 @@
 -- A write that fails drops the file's buffer, with the output of earlier records. So between two
 -- records, the job flushes a buffer before it can overflow, or waits if its disk has no space.
 --
+-- A failure that the script's own call reports is the script's to judge, since the file may be only
+-- a debug log. If the script continues, the job repeats what it safely can, and otherwise warns.
+--
 -- An operator may delete or move a file to make space. The open file would keep that space, or take
 -- output that nobody can read. So if a file that has failed or waited has lost its name, the job
 -- opens that name in its place. The script keeps its handle, and the buffer.
@@ -13,6 +16,12 @@ local file_buffers = {}
 
 local io_type = io.type
 local CLOSED_WITHOUT_SPACE = file_failure.of_close "its disk was full"
+local WRITE_IGNORED = "a write to a file that the script opened has failed, and the job " ..
+  "commits its record; assert each write, flush and close"
+local COMMAND_ENDED = "a command that the script writes to has ended, and the job commits " ..
+  "records whose output it has not read; send them from on_batch"
+
+---@alias sediment.job.call_outcome "returned"|"raised" how the script's last call has ended
 
 -- ---- one file ----
 
@@ -22,10 +31,13 @@ local function note_blocked(opened, file)
   core.reopen_stream(file, opened.paths[file])
 end
 
--- If a dropped buffer held only the output of the failed call, the script may have handled the
--- failure. It cannot restore the output of earlier calls, though. Nor can it handle the failure of
--- a line buffer, for which glibc reports success.
-local function check_file(opened, file)
+-- A call of the script has dropped the output of earlier calls, which the script cannot restore.
+local function note_dropped_buffer(opened, message, outcome)
+  local is_left_to_script = opened.truncates and outcome == "returned"
+  if is_left_to_script then opened.warning = WRITE_IGNORED else opened:note_failure(message) end
+end
+
+local function check_file(opened, file, outcome)
   local has_failed, level, buffer_mode = core.take_stream_error(file)
   local old_level = opened.tracked[file]
   if old_level then opened.tracked[file] = level end
@@ -34,29 +46,37 @@ local function check_file(opened, file)
   note_blocked(opened, file)
   if opened.watched[file] then return opened:note_failure(file_failure.EARLIER_WRITE) end
   if not opened.is_writable[file] or buffer_mode == "no" then return end
-  if old_level == "empty" and buffer_mode == "full" then
-    opened.has_dropped_own_output = true
+
+  local has_dropped_only_own_output = old_level == "empty" and buffer_mode == "full"
+  if has_dropped_only_own_output then
+    if outcome == "returned" then opened.warning = WRITE_IGNORED end
     return
   end
   opened.has_lost_output[file] = true
-  opened:note_failure(file_failure.EARLIER_WRITE)
+  -- The script has not seen the failure of a line buffer, for which glibc reports success.
+  if buffer_mode == "line" then return opened:note_failure(file_failure.EARLIER_WRITE) end
+  note_dropped_buffer(opened, file_failure.EARLIER_WRITE, outcome)
 end
 
--- If neither a wait nor a new run can help, the script's next write must report the failure.
-local function note_failed_flush(opened, file, reason)
-  note_blocked(opened, file)
-  opened:note_failure(file_failure.of_write(reason))
-  if not opened.truncates or opened.watched[file] then return end
-  local path = opened.paths[file]
-  local lacks_space = opened.is_waiting[file] or path and core.check_stream_space(file, path, 1)
-  if not lacks_space then core.unbuffer_stream(file) end
+-- Neither a wait nor a new run can help once the command has ended. The buffer then stays, so that
+-- the script's own call reports the failure.
+local function flush_pipe(opened, file)
+  local has_ended = core.check_stream_space(file, nil, 0) or core.flush_stream(file)
+  if has_ended then opened.warning = COMMAND_ENDED end
+  check_file(opened, file, "returned") -- This notes the buffer's new level.
 end
 
 local function flush_file(opened, file)
-  check_file(opened, file)
+  check_file(opened, file, "returned")
   if not opened.is_writable[file] then return end
-  local reason = core.flush_stream(file, opened.paths[file])
-  if reason then note_failed_flush(opened, file, reason) end
+  local path = opened.paths[file]
+  if not (path or opened.watched[file]) then return flush_pipe(opened, file) end
+
+  local reason = core.flush_stream(file, path)
+  if reason then
+    note_blocked(opened, file)
+    opened:note_failure(file_failure.of_write(reason))
+  end
   if opened.tracked[file] then opened.tracked[file] = "empty" end
   opened.has_lost_output[file] = nil
   opened:end_wait(file)
@@ -78,7 +98,7 @@ end
 -- The disk is checked when a buffer gets its first output, since the script may soon close the
 -- file. It is checked again before each flush.
 local function make_room_in(opened, file, old_level)
-  check_file(opened, file)
+  check_file(opened, file, "returned")
   local level = opened.tracked[file]
   local has_first_output = old_level == "empty" and level == "filled"
   if not (has_first_output or level == "half full") then return true end
@@ -106,15 +126,16 @@ end
 
 --- Call it around any other call of one of the script's functions.
 ---@param opened sediment.job.opened_files
-function file_buffers.check(opened)
+---@param outcome sediment.job.call_outcome
+function file_buffers.check(opened, outcome)
   for file, is_writable in pairs(opened.is_writable) do
-    if is_writable and io_type(file) == "file" then check_file(opened, file) end
+    if is_writable and io_type(file) == "file" then check_file(opened, file, outcome) end
   end
   -- A hook may have closed a waiting file in vain, which drops its buffer.
   for file in pairs(opened.is_waiting) do
     if io_type(file) ~= "file" then
       opened.is_waiting[file] = nil
-      opened:note_failure(CLOSED_WITHOUT_SPACE)
+      note_dropped_buffer(opened, CLOSED_WITHOUT_SPACE, outcome)
     end
   end
 end
@@ -125,15 +146,6 @@ function file_buffers.reopen_deleted(opened)
   if not next(opened.was_blocked) then return end
   for file, path in pairs(opened.paths) do
     if opened.was_blocked[file] or core.is_stream_lost(file) then core.reopen_stream(file, path) end
-  end
-end
-
---- Call it before each step, so that no output is buffered for a command that has ended.
----@param opened sediment.job.opened_files
-function file_buffers.check_pipes(opened)
-  for file in pairs(opened.tracked) do
-    local reason = not opened.paths[file] and core.check_stream_space(file, nil, 1)
-    if reason then note_failed_flush(opened, file, reason) end
   end
 end
 
@@ -151,7 +163,7 @@ function file_buffers.flush(opened)
   for file in pairs(opened.is_writable) do
     if io_type(file) == "file" then flush_file(opened, file) end
   end
-  if opened.opened_on_full_disk then opened.has_dropped_own_output = true end
+  if opened.opened_on_full_disk then opened.warning = WRITE_IGNORED end
   opened.opened_on_full_disk = nil
 end
 

@@ -4,12 +4,9 @@ local core = require "sediment.core"
 local file_buffers = require "sediment.job.hosted.file_buffers"
 local transient = require "sediment.base.transient"
 
-local OWN_OUTPUT_DROPPED = "a write to a file that the script opened has failed, and the job " ..
-  "commits its record; assert each write, flush and close"
-local VIEWS_CONTINUE = "; the views continue"
-local NOT_REPEATED = "; the job commits without that output, since a new run might empty a file " ..
-  'of the mode "w" or start a command again'
 local WARNING_INTERVAL_MS = 60000
+local VIEWS_CONTINUE = "; the views continue"
+local NO_RETRY = '; the job would retry if the script wrote only to files of the mode "a"'
 
 ---@class sediment.job.files
 ---@field opened sediment.job.opened_files shared with the script's other jobs
@@ -28,23 +25,14 @@ end
 ---@return boolean
 function Files:has_failed() return self.opened.failures > self.known_failures end
 
---- Whether a new run must write that output again. It must not if it might empty a file that has
---- committed output. The script then decides: only an error that it raises prevents the commit.
----@return boolean
-function Files:must_repeat() return self:has_failed() and not self.opened.truncates end
-
 -- ---- calls of the script ----
 
----@param has_batches boolean the script has `on_batch`, whose own calls find an ended command
-function Files:begin_step(has_batches)
-  file_buffers.reopen_deleted(self.opened)
-  if not has_batches then file_buffers.check_pipes(self.opened) end
-end
+function Files:begin_step() file_buffers.reopen_deleted(self.opened) end
 
---- Call it between two records. Returns false if the job must wait for disk space, or if further
---- records would only be repeated.
+--- Call it between two records. Returns false if the job must wait for disk space, or has lost
+--- output, so that further records would only be repeated.
 ---@return boolean
-function Files:make_room() return file_buffers.make_room(self.opened) and not self:must_repeat() end
+function Files:make_room() return file_buffers.make_room(self.opened) and not self:has_failed() end
 
 --- Wraps on_record, so that `make_room` precedes each call.
 ---@param on_record function
@@ -65,9 +53,7 @@ end
 ---@param message string
 function Files:check_failed_call(message)
   local opened, reason = self.opened, core.take_enospc()
-  local had_dropped_own_output = opened.has_dropped_own_output
-  file_buffers.check(opened)
-  opened.has_dropped_own_output = had_dropped_own_output -- The script has noticed this failure.
+  file_buffers.check(opened, "raised")
   opened.opened_on_full_disk = nil
 
   local is_due_to_full_disk = reason and message:find(reason, 1, true)
@@ -83,24 +69,22 @@ local function warn(self, notify, message)
   notify(message, "warning")
 end
 
---- If a new run must repeat the output, it fails until `forget_failures`.
+--- Once a flush has failed, it fails until `forget_failures`. A failure is transient, unless a new
+--- run would empty a file that has committed output.
 ---@param notify sediment.notify
 ---@return true?, string?, string?
 function Files:flush(notify)
   local opened = self.opened
   file_buffers.flush(opened)
-  local has_dropped_own_output = opened.has_dropped_own_output
-  opened.has_dropped_own_output = false
-  if self:must_repeat() then return transient.fail(assert(opened.last_failure), "io") end
-
-  if self:has_failed() then
-    warn(self, notify, opened.last_failure .. NOT_REPEATED)
-  elseif has_dropped_own_output then
-    warn(self, notify, OWN_OUTPUT_DROPPED)
+  local warning = opened.warning
+  opened.warning = nil
+  if not self:has_failed() then
+    if warning then warn(self, notify, warning) end
+    opened:forget_blocked()
+    return true
   end
-  self.known_failures = opened.failures
-  opened:forget_blocked()
-  return true
+  if opened.truncates then return nil, opened.last_failure .. NO_RETRY, "io" end
+  return transient.fail(assert(opened.last_failure), "io")
 end
 
 --- Flushes the files, and returns their last failure. Call it if the job is about to repeat all

@@ -46,9 +46,8 @@ local function watch_files(host, files, has_views)
   function host.find_full_disk() return file_buffers.find_full_disk(files.opened) end
   function host.make_room() return files:make_room() end
   function host.watch_files(...) return files:watch_records(...) end
-  function host.check_files() file_buffers.check(files.opened) end
+  function host.check_files() file_buffers.check(files.opened, "returned") end
   function host.has_lost_output() return files:has_failed() end
-  function host.must_repeat_output() return files:must_repeat() end
   function host.begin_call() files:begin_call() end
   function host.end_call(has_failed) return files:end_call(has_failed) end
 end

@@ -25,7 +25,7 @@ local TRACKED_MAX = 16 -- Each tracked file is checked before each record.
 --- For file_buffers.lua:
 ---@field tracked table<file*, sediment.job.buffer_level> as of the last check of each
 ---@field has_lost_output table<file*, true> since the last flush
----@field has_dropped_own_output? boolean a call of the script has, since the last flush
+---@field warning? string of output that the next commit lacks, because it is left to the script
 ---@field opened_on_full_disk? file* until its first check, which misses it if it is closed by then
 ---@field was_blocked table<file*, true> those that have failed or waited since the last commit
 ---@field is_waiting table<file*, true> those whose buffers wait for disk space
