@@ -1,12 +1,10 @@
 -- Passes the change of an input's key to the rows that it affects: the row with that key, and the
--- rows whose function has looked it up. The memo lists the latter. A long list, and any list of
--- work that has to wait, is left to a scan, whose slices this file also takes.
+-- rows whose function has looked it up. The memo lists the latter, and a long list is left to a
+-- scan.
 local blank = require "sediment.job.view.blank"
 local budget = require "sediment.job.view.budget"
 local extensions = require "sediment.job.view.extensions"
-local groups = require "sediment.job.view.groups"
 local memo = require "sediment.job.view.memo"
-local pages = require "sediment.job.view.pages"
 local passes = require "sediment.job.view.passes"
 local rows = require "sediment.job.view.rows"
 local scans = require "sediment.job.view.scans"
@@ -23,55 +21,8 @@ local LIST_KEYS_MAX = 100 -- The rest of a list is left to a scan, so that recor
 ---@field cause sediment.view.cause
 ---@field may_be_visit? boolean the input is a view, and one of its visits may have written the key
 
--- ---- what each list of the memo means ----
-
--- rebuild.lua begins a scan of the list FORMER at two moments. After this view's repair has
--- refilled its memo, the scan looks for rows that were deleted while the repair ignored changes, so
--- that the view's readers drop them too. Once all views are current, the scan only deletes the
--- list.
-local function handle_former_facts(view, id)
-  if view.job.is_building then return rows.apply_missed_deletion(view, id) end
-  view.memo:set(memo.FORMER .. id, nil)
-end
-
-local function publish_mixed_group(view, key, cause)
-  view.memo:set(memo.MIXED .. key, nil)
-  groups.publish(view, key, cause)
-end
-
--- A current reader gets the change both from this list and from the view's record, which is safe.
-local function pass_to_unfinished_readers(view, key, cause)
-  local job = view.job
-  if view.has_unfinished_reader then
-    changes.apply(job, { input = job.inputs[view.name], key = key, cause = cause })
-  end
-  job.pace()
-  view.memo:set(memo.CHANGED .. key, nil)
-end
-
--- What to do with each key of a list. The other lists, DEPENDENTS and DEFERRED, name rows that must
--- be computed again.
----@type table<string, fun(view: sediment.view, suffix: string, cause: sediment.view.cause)>
-local LIST_HANDLERS = {
-  [memo.FAILED] = rows.retry,
-  [memo.ROW] = rows.apply_missed_deletion, -- If a start has skipped records, any row may be gone.
-  [memo.FORMER] = handle_former_facts,
-  [memo.MIXED] = publish_mixed_group,
-  [memo.CHANGED] = pass_to_unfinished_readers,
-}
-
-local function handle_listed_key(view, prefix, suffix, cause)
-  -- A key that is listed as tentative overrides the cause of its scan.
-  if view.job.is_building and view.memo:get(prefix .. suffix) == memo.TENTATIVE then
-    cause = "tentative change"
-  end
-  local handle = LIST_HANDLERS[prefix]
-  if handle then return handle(view, suffix, cause) end
-  rows.change(view, { id = suffix, cause = cause, list = prefix })
-end
-
--- Handles a short list at once, and leaves a long one to a scan.
-local function handle_list(view, prefix, cause)
+-- Calls `handle` for each key of a short list, and leaves a long one to a scan.
+local function handle_list(view, prefix, cause, handle)
   -- A running scan may be beyond some of the affected rows, so this schedules its second run.
   if view.scans[prefix] then return scans.add(view, prefix, cause) end
   local count = 0
@@ -80,7 +31,7 @@ local function handle_list(view, prefix, cause)
     if count > LIST_KEYS_MAX or not budget.ask_to_continue(view.job) then
       return scans.add(view, prefix, cause)
     end
-    handle_listed_key(view, prefix, suffix, cause)
+    handle(view, suffix, cause, prefix)
   end
 end
 
@@ -88,27 +39,12 @@ end
 ---@param view sediment.view
 function changes.retry_failures(view)
   if passes.is_before_full_pass(view) or passes.is_repairing(view) then return end
-  handle_list(view, memo.FAILED, "change")
+  handle_list(view, memo.FAILED, "change", rows.retry)
 end
 
---- Takes the next slice of a scan.
----@param scan sediment.view.scan
-function changes.take_slice(scan)
-  local view, prefix = scan.view, scan.prefix
-  -- groups.publish_due leaves a single group to a scan if the commit has no room for it. The prefix
-  -- of such a scan is the whole key of that group in the memo.
-  if memo.has_prefix(prefix, memo.GROUP) then
-    groups.publish(view, prefix:sub(#memo.GROUP + 1), scan.cause)
-    return scans.advance(scan, nil)
-  end
-  local range = { kv = view.memo.kv, prefix = prefix, after = scan.after }
-  local after = pages.visit_keys(view, range, function(_, suffix)
-    handle_listed_key(view, prefix, suffix, scan.cause)
-  end)
-  scans.advance(scan, after)
+local function change_dependent(view, id, cause, list)
+  rows.change(view, { id = id, cause = cause, list = list })
 end
-
--- ---- changes ----
 
 --- Updates one view that reads the input.
 ---@param view sediment.view
@@ -123,7 +59,7 @@ function changes.apply_to_view(view, change)
   local may_use_first_or_last = extensions.may_be_in_memo(view)
   local looked_up_keys = may_use_first_or_last and tuple.prefixes(key) or { key }
   for _, looked_up in ipairs(looked_up_keys) do
-    handle_list(view, memo.dependents(input.name, looked_up), change.cause)
+    handle_list(view, memo.dependents(input.name, looked_up), change.cause, change_dependent)
   end
 end
 

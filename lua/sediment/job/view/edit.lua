@@ -29,19 +29,27 @@ local function add_new_upstream(replacements, view)
   end
 end
 
+local function find_replacements(edited_views)
+  local replacements = {}
+  for _, view in ipairs(edited_views) do
+    if view.last_build.from ~= view.from.name then replacements[view] = true end
+    add_new_upstream(replacements, view)
+  end
+  return replacements
+end
+
 ---@return sediment.view.edit?
 local function find_edit(job)
-  local found
+  local edited_views = {}
   for _, view in ipairs(job.views) do
-    if is_edited(view) then
-      found = found or { replacements = {} }
-      local lacks_only_modules = view.last_build.digest == job.plan.text_digest
-      found.is_assumed = lacks_only_modules
-      if view.last_build.from ~= view.from.name then found.replacements[view] = true end
-      add_new_upstream(found.replacements, view)
-    end
+    if is_edited(view) then table.insert(edited_views, view) end
   end
-  return found
+  if not edited_views[1] then return nil end
+
+  -- One commit completes all views of a script, so one of their builds stands for all.
+  local last_build = edited_views[#edited_views].last_build
+  local lacks_only_modules = last_build.digest == job.plan.text_digest
+  return { replacements = find_replacements(edited_views), is_assumed = lacks_only_modules }
 end
 
 -- The facts do not list the values of a map. So after an edit of its kind, only this tells the job
@@ -60,14 +68,16 @@ local function mark_map_values(view)
   if view.kind == "map" and was_other_kind then view.memo:set(memo.WAS_MAP, "") end
 end
 
--- Release 0.7.0 may take the job over. It compares the digest of the script's text with the one
--- that the last build has saved, so it would miss an edit of only a module. This overwrites the
--- saved digest with that build's full one, which includes its modules, and so equals no text's
--- digest.
+-- Release 0.7.0 may take the job over. It knows only the digest of the script's text, so it would
+-- miss an edit of a module. The last build is therefore saved again with its full digest, which
+-- includes its modules, and so equals the digest of no text.
 local function show_edit_to_old_release(view)
   if not is_edited(view) then return end
-  local has_same_text = view.last_build.saved_digest == view.job.plan.text_digest
-  if has_same_text then versions.save_last_build(view, view.last_build) end
+  local build = view.last_build --[[@as sediment.view.build]]
+  local has_same_text = build.saved_digest == view.job.plan.text_digest
+  if not has_same_text then return end
+  local full_digest = build.digest
+  versions.save_last_build(view, { kind = build.kind, digest = full_digest, from = build.from })
 end
 
 --- Sets `job.edit`, and each view's `last_build`, `may_have_map_values` and `edit`. Call it once

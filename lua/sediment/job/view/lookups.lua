@@ -33,7 +33,7 @@ local function note_gap(view, input_name, text)
   if not busy_view then return end
   -- A view that has never been complete may still lack rows, even if this lookup has found one.
   local is_new_view = busy_view.last_build == nil
-  if is_new_view or not text then view.call.has_gap = true end
+  if is_new_view or not text then view.call.has_gap = true end -- See deferrals.lua.
 end
 
 -- Adds the summary's counts for the lookups in an input, and returns them.

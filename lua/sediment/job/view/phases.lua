@@ -57,7 +57,13 @@ local HEADER_KEYS = {
   [memo.TOPIC] = true, [memo.MARKED] = true, [memo.VERSION] = true, [memo.PHASES] = true,
 }
 
--- Adds the facts of a deleted key of the memo to the list FORMER, unless they are corrupt.
+local function clear_memo_key(view, key)
+  -- Failures stay listed, so that the job does not warn of them a second time.
+  local must_stay = HEADER_KEYS[key] or memo.has_prefix(key, memo.FAILED)
+  if not must_stay then view.memo:set(key, nil) end
+end
+
+-- Adds the facts that a key of the memo had to the list FORMER, unless they are corrupt.
 local function keep_as_former_facts(view, key, text)
   local has_facts = memo.has_prefix(key, memo.ROW) or memo.has_prefix(key, memo.FORMER)
   if not has_facts then return end
@@ -66,21 +72,17 @@ local function keep_as_former_facts(view, key, text)
   if is_valid then view:add_former_facts(id, text) end
 end
 
-local function clear_memo_key(view, key)
-  local text = view.memo:get(key)
-  -- Failures stay listed, so that the job does not warn of them a second time.
-  local must_stay = HEADER_KEYS[key] or memo.has_prefix(key, memo.FAILED)
-  if not must_stay then view.memo:set(key, nil) end
-
-  -- After an edit, a reader keeps what it has computed from this view's old keys. If a row is
-  -- deleted before that reader is rebuilt, the job needs the row's old keys to pass that on.
-  local has_reader_of_old_keys = view.job.edit and view.has_unfinished_reader
-  if has_reader_of_old_keys then keep_as_former_facts(view, key, text) end
-end
+-- After an edit, the view's readers keep their old results until they are rebuilt. If a row is
+-- deleted before then, only its old facts say which of the view's keys they must drop.
+local function readers_need_old_facts(view) return view.job.edit and view.has_unfinished_reader end
 
 --- Empties a memo that cannot be trusted.
 function phases.memo(view, after)
-  return visit_keys(view, { kv = view.memo.kv, prefix = "", after = after }, clear_memo_key)
+  return visit_keys(view, { kv = view.memo.kv, prefix = "", after = after }, function(_, key)
+    local text = view.memo:get(key)
+    clear_memo_key(view, key)
+    if readers_need_old_facts(view) then keep_as_former_facts(view, key, text) end
+  end)
 end
 
 return phases

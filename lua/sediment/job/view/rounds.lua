@@ -17,7 +17,7 @@
 ---@field observer sediment.view.observer
 ---@field left integer
 ---@field goal? sediment.job.offsets of the current round
----@field serial? integer of a commit that has all records up to that goal
+---@field goal_serial? integer of a commit that has all records up to that goal
 local Rounds = {}
 Rounds.__index = Rounds
 
@@ -33,20 +33,26 @@ local function has_reached_goal(self)
   return self.goal and observer.status() and observer.has_reached(self.goal)
 end
 
+-- A status has the field `pending` while any scan is unfinished. That is the serial of the commit
+-- whose records have caused the oldest one.
+local function has_scan_up_to(status, serial)
+  local oldest_scan_serial = status.pending
+  return oldest_scan_serial and oldest_scan_serial <= serial
+end
+
 -- Returns the job's status if the current round has ended, and otherwise nil.
 local function advance_round(self)
   local observer = self.observer
   self.goal = self.goal or observer.ends()
   if not has_reached_goal(self) then return nil end
 
-  if not self.serial then observer.commit() end
+  local is_goal_committed = self.goal_serial ~= nil
+  if not is_goal_committed then observer.commit() end
   local status = observer.status()
   if not status then return nil end
-  self.serial = self.serial or status.serial
+  if not is_goal_committed then self.goal_serial = status.serial end
 
-  local oldest_scan_serial = status.pending
-  local has_unfinished_scan = oldest_scan_serial and oldest_scan_serial <= self.serial
-  if has_unfinished_scan then return nil end
+  if has_scan_up_to(status, self.goal_serial) then return nil end
   return status
 end
 
@@ -58,7 +64,7 @@ function Rounds:advance()
     if not status then return "pending" end
     if status.consistent and self.observer.ends_at_consistent_commit then return "done" end
     self.left = self.left - 1
-    self.goal, self.serial = nil, nil
+    self.goal, self.goal_serial = nil, nil
   end
   return "done"
 end

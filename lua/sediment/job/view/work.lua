@@ -7,6 +7,7 @@ local conclusions = require "sediment.job.view.conclusions"
 local errors = require "sediment.base.errors"
 local memo = require "sediment.job.view.memo"
 local rebuild = require "sediment.job.view.rebuild"
+local scan_slices = require "sediment.job.view.scan_slices"
 local scans = require "sediment.job.view.scans"
 local schedule = require "sediment.job.commit.schedule"
 local states = require "sediment.job.view.states"
@@ -50,7 +51,7 @@ local function take_scan_slice(job, scan)
   if scan.prefix == memo.CHANGED then run.pause_at = run.return_at end
   schedule_commit(run) -- A commit above has cleared the schedule.
   scan.turn = job.slice_count
-  changes.take_slice(scan)
+  scan_slices.take(scan)
   if not states.has_work(job) then commit_now(run) end
 end
 

@@ -1,0 +1,74 @@
+-- What a scan does with the keys that it covers. scans.lua saves the scans, and work.lua chooses
+-- the one that takes the next slice.
+local changes = require "sediment.job.view.changes"
+local groups = require "sediment.job.view.groups"
+local memo = require "sediment.job.view.memo"
+local pages = require "sediment.job.view.pages"
+local rows = require "sediment.job.view.rows"
+local scans = require "sediment.job.view.scans"
+
+local scan_slices = {}
+
+local function delete_former_facts(view, id) view.memo:set(memo.FORMER .. id, nil) end
+
+local function publish_mixed_group(view, key, cause)
+  view.memo:set(memo.MIXED .. key, nil)
+  groups.publish(view, key, cause)
+end
+
+-- A current reader gets the change both from this list and from the view's record, which is safe.
+local function pass_to_unfinished_readers(view, key, cause)
+  local job = view.job
+  if view.has_unfinished_reader then
+    changes.apply(job, { input = job.inputs[view.name], key = key, cause = cause })
+  end
+  job.pace()
+  view.memo:set(memo.CHANGED .. key, nil)
+end
+
+-- What to do with each key of a list. The other lists, DEPENDENTS and DEFERRED, name rows that must
+-- be computed again.
+---@type table<string, fun(view: sediment.view, suffix: string, cause: sediment.view.cause)>
+local LIST_HANDLERS = {
+  [memo.FAILED] = rows.retry,
+  [memo.ROW] = rows.apply_missed_deletion, -- If a start has skipped records, any row may be gone.
+  [memo.FORMER] = rows.apply_missed_deletion, -- So may any row while a repair ignored changes.
+  [memo.MIXED] = publish_mixed_group,
+  [memo.CHANGED] = pass_to_unfinished_readers,
+}
+
+local function handle_key(scan, suffix)
+  local view, list = scan.view, scan.prefix
+  local is_building = view.job.is_building
+  -- Only a rebuild needs the list FORMER, so afterwards its scan deletes it.
+  if list == memo.FORMER and not is_building then return delete_former_facts(view, suffix) end
+
+  local is_tentative = is_building and view.memo:get(list .. suffix) == memo.TENTATIVE
+  local cause = is_tentative and "tentative change" or scan.cause
+  local handle = LIST_HANDLERS[list]
+  if handle then return handle(view, suffix, cause) end
+  rows.change(view, { id = suffix, cause = cause, list = list })
+end
+
+local function take_slice_of_list(scan)
+  local range = { kv = scan.view.memo.kv, prefix = scan.prefix, after = scan.after }
+  local after = pages.visit_keys(scan.view, range, function(_, suffix) handle_key(scan, suffix) end)
+  scans.advance(scan, after)
+end
+
+local function publish_single_group(scan)
+  local group_key = scan.prefix:sub(#memo.GROUP + 1)
+  groups.publish(scan.view, group_key, scan.cause)
+  scans.advance(scan, nil)
+end
+
+--- Most scans cover a list. But if a commit has no room for a group, groups.publish_due adds a scan
+--- of only that group, whose prefix is GROUP and the group's key.
+---@param scan sediment.view.scan
+function scan_slices.take(scan)
+  local is_of_single_group = memo.has_prefix(scan.prefix, memo.GROUP)
+  if is_of_single_group then return publish_single_group(scan) end
+  take_slice_of_list(scan)
+end
+
+return scan_slices
