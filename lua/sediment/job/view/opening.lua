@@ -86,8 +86,8 @@ local function inspect_old_memo(job, view_name, old_memo)
   keep_if_it_has_failures(job, old_memo)
 end
 
--- The job's record lists the topics that its earlier scripts have written. Those include the memos
--- of the present views, which are opened here with handles of their own.
+-- Opens each memo among the topics that the job's record lists as written. The memo of a present
+-- view is listed too. It gets a second handle here, so closing that does not affect the view.
 local function inspect_old_memos(job)
   local store = job.run.options.store
   for _, output in ipairs(check.sorted_keys(job.run.storage.record.outputs)) do

@@ -38,9 +38,10 @@ local function visit_rows(view, page, first, length)
   local now, pause_at = job.run.now, job.run.pause_at
 
   for i = first, length, 2 do
-    call.page_index = i -- It is saved there in case the function raises an error.
+    call.page_index = i -- page_visits.visit needs this index even if the function raises.
     call_row(page[i], page[i + 1])
-    -- The store has failed in a lookup, and the function has caught that. `protect` raises it.
+    -- A lookup has raised an error of the store, which the view's function has caught.
+    -- `call:protect` raises that error again once this loop returns.
     if call.store_failure then return "left to caller" end
 
     local added_bytes -- It stays nil if the results were not stored.

@@ -17,10 +17,10 @@ local SLICE_PAGES = 10
 ---@field kv table
 ---@field prefix string
 ---@field after? string the suffix after which a slice begins
----@field except? table a kv; to save time, a page may omit the suffixes that are keys of that
---- table. The caller must still check the others
+---@field except? table a second kv, whose keys the caller does not need. A page may omit them to
+--- save time, but may also have them, so the caller must still check each suffix
 
--- For a table that has no current file, which the function in C needs.
+-- Fills a page with keys only. It replaces core.view_scan for a table that has no current file.
 local function read_keys(range, after_key, page)
   local length, last_key = 0, nil
   for key in range.kv:range { prefix = range.prefix, after = after_key, limit = PAGE_KEYS } do
@@ -68,7 +68,7 @@ function pages.visit_slice(job, range, visit)
   return last_key:sub(#range.prefix + 1)
 end
 
---- The same, but it calls `visit` with each suffix.
+--- Visits the next slice of a range like `visit_slice`, but calls `visit` once for each suffix.
 ---@param view sediment.view
 ---@param range sediment.view.range
 ---@param visit fun(view: sediment.view, suffix: string)

@@ -60,8 +60,8 @@ end
 ---@param view sediment.view
 ---@return boolean
 function passes.has_next_pass(view)
-  local after_another_phase = " " .. passes.FULL
-  return view.phases:find(after_another_phase, 1, true) ~= nil
+  local later_full_pass = " " .. passes.FULL -- With the space, the current pass cannot match.
+  return view.phases:find(later_full_pass, 1, true) ~= nil
 end
 
 --- Whether the present script, after an edit, has been called for all rows of the view.

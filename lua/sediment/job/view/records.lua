@@ -15,29 +15,36 @@ local records = {}
 
 local NEVER = math.huge -- an offset that no record reaches
 
---- What the job knows of the partition that some records come from.
+--- What the job knows of the partition that some records come from. Three offsets each divide that
+--- partition in two, and are the first offset of its right part. They can be in any order:
+---
+---   |--- own writes, or checked ---| first_outside_offset |---- may be outside writes ----->
+---   |--- passed to the readers ----| first_change_offset  |----- yet to be passed on ------>
+---   |----- written by changes -----|  first_visit_offset  |--- may be written by visits --->
+---
 ---@class sediment.view.origin
 ---@field view? sediment.view
 ---@field input? sediment.view.input
----@field first_outside_offset number the records from here on may be outside writes to the view
----@field first_change_offset number those from here on have not been passed to the input's readers
----@field first_visit_offset number those from here on may be from the view's rebuild, which matters
---- only to a reader whose own pass has not begun
+---@field first_outside_offset number NEVER unless the topic is a view
+---@field first_change_offset number NEVER unless the topic is an input
+---@field first_visit_offset number NEVER unless the topic is a view. A reader ignores the records
+--- of visits until its own pass begins (invariant 4)
 ---@field compares_values boolean a record that repeats its row's value is no change
 
 ---@return sediment.view.origin
 local function describe_origin(job, topic, p)
   local view, input = job.by_name[topic], job.inputs[topic]
-  -- A needless change usually does no harm. But during an edit it could fail, and remove a result
-  -- that a visit would keep (invariant 1). The job writes no repeated value to its own views.
+  -- A record that repeats a value causes a needless change, which usually does no harm. But during
+  -- an edit that change could fail, and remove a result that a visit would keep (invariant 1).
   local is_in_edit = job.edit ~= nil and job.is_building
+  local may_repeat_values = not view -- The job writes no repeated value to its own views.
   local origin = {
     view = view,
     input = input,
     first_outside_offset = NEVER,
     first_change_offset = NEVER,
     first_visit_offset = NEVER,
-    compares_values = is_in_edit and not view,
+    compares_values = is_in_edit and may_repeat_values,
   }
   if view then
     origin.first_outside_offset = view.handled_output:first_unhandled(p)
@@ -51,8 +58,8 @@ end
 local function undo_outside_write(view, record)
   view.handled_output:note(record.partition, record.offset)
   view.job.must_flush_views = true -- The record must be durable before a position passes it.
-  local is_left_to_pass = view.state.ignores_changes or passes.is_before_full_pass(view)
-  if record.key and not is_left_to_pass then strays.reconcile_key(view, record.key) end
+  local will_rebuild_check_key = view.state.ignores_changes or passes.is_before_full_pass(view)
+  if record.key and not will_rebuild_check_key then strays.reconcile_key(view, record.key) end
 end
 
 local function apply_change(job, origin, record)

@@ -19,18 +19,21 @@ local WOULD_EMPTY = "%s\n  in view %s\n  no row has a result, so this start woul
 ---@class sediment.view.trial
 ---@field after? string the last row that was tried
 ---@field group_failures table<string, string> by the key of each group that `reduce` fails on
----@field new_failure? string the first one that the memo does not list
----@field last_failure? string
+---@field new_failure? string the first failure of `reduce`, or of a row that the memo does not
+--- list as bad data
+---@field last_failure? string the last failure of a row, new or old
 ---@field has_success boolean the function has returned for some row, although without a result
 
 -- Tries `reduce` on each group of the last call. Returns "result" if the view would have one.
 local function try_groups(view, trial, facts)
   for key in pairs(memo.result_keys(facts)) do
-    if not view.reduce then return "result" end -- Any group is one then.
+    if not view.reduce then return "result" end -- Without `reduce`, each group is a result.
     local _, _, values = view.ledger:results(memo.members(key))
     local failure = trial.group_failures[key] or group_value.try_reduce(view, key, values)
     if not failure then return "result" end
     trial.group_failures[key] = failure
+    -- This failure counts as new even if the memo lists it. The row's own call has succeeded, so
+    -- with only old failures the view would seem to be empty on purpose.
     trial.new_failure = trial.new_failure or failure
   end
   return "none"
@@ -60,7 +63,7 @@ local function find_failure_that_empties(view, trial)
     trial.after = id
     budget.end_run_if_late(view.job)
   end
-  -- No row has a result. A failure that the memo does not list may be the reason for that.
+  -- No row has a result. A new failure may be the reason for that.
   if trial.new_failure then return trial.new_failure end
   -- All failures are old ones. If the function has also succeeded for some row, it works, and the
   -- view is empty on purpose.
@@ -86,15 +89,14 @@ local function has_results_of_this_script(view)
   return view.kind == "map" and view.blamed_count > 0
 end
 
--- The script is at fault for a view's failures only if it has also computed that view's inputs.
-local function is_upstream_of_this_script(view)
+local function has_script_computed_all_upstream(view)
   for _, upstream in ipairs(view.upstream) do
     if not has_results_of_this_script(upstream) then return false end
   end
   return true
 end
 
-local function is_upstream_repairable(repairable, view)
+local function are_all_upstream_repairable(repairable, view)
   for _, upstream in ipairs(view.upstream) do
     if not repairable[upstream] then return false end
   end
@@ -102,10 +104,6 @@ local function is_upstream_repairable(repairable, view)
 end
 
 --- Raises if a repair would empty a view. Otherwise it returns the views that may be repaired.
----
---- If a view reads another view that still has the old script's rows, those may be what it fails
---- on. Then neither it nor its readers are repaired. They get an ordinary rebuild, which keeps
---- their results if they still fail on the new rows.
 ---@param job sediment.view.job
 ---@return table<sediment.view, boolean>
 function repair.find_repairable_views(job)
@@ -113,14 +111,22 @@ function repair.find_repairable_views(job)
   -- The options are passed from run to run, so a long trial resumes. Views are opened anew in each
   -- run, so each trial is stored by its view's place in the plan.
   options.trials = options.trials or {}
+
+  -- Each view has one of three outcomes:
+  --  * No failure would empty it. It is repaired, if all of its upstream views are.
+  --  * A failure would empty it, and this script has computed all of its upstream views, if it has
+  --    any. The script is then at fault, so the start fails.
+  --  * A failure would empty it, but may be caused by an old script's rows in an upstream view.
+  --    The view and its readers get an ordinary rebuild instead, which keeps their results if they
+  --    still fail on the new rows.
   for i, view in ipairs(job.views) do
     options.trials[i] = options.trials[i] or { group_failures = {}, has_success = false }
     local failure = has_rows_to_lose(view) and find_failure_that_empties(view, options.trials[i])
-    if failure and is_upstream_of_this_script(view) then
+    if failure and has_script_computed_all_upstream(view) then
       job.run.has_lasting_failure = true
       errors.fail("script", WOULD_EMPTY, failure, view.name)
     end
-    repairable[view] = not failure and is_upstream_repairable(repairable, view)
+    repairable[view] = not failure and are_all_upstream_repairable(repairable, view)
   end
   return repairable
 end

@@ -52,7 +52,7 @@ local function update_all_keys(view, change, old_facts)
     if view.has_groups then
       groups.note_change(view, key, group_change)
     else
-      -- The facts omit the key of a map, so the view is asked too.
+      -- `new_keys` never has the key of a map's value, so `accounts_for` must check the key too.
       local is_stray = not (new_keys[key] or view:accounts_for(key))
       if is_stray then view.out:set(key, nil) end
       unfinished_readers.note_change(view, key, change.cause)
@@ -91,7 +91,7 @@ end
 function rows.apply_missed_deletion(view, id)
   local job, name = view.job, view.from.name
   if not job.edit then return end
-  -- In these two cases the edit itself may explain that the row is missing.
+  -- With a new input, or one that the script computes, the edit itself may have removed the row.
   local has_new_input = view.last_build and view.last_build.from ~= name
   local is_input_a_view = job.by_name[name] ~= nil
   if has_new_input or is_input_a_view then return end

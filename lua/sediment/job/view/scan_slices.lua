@@ -16,7 +16,8 @@ local function publish_mixed_group(view, key, cause)
   groups.publish(view, key, cause)
 end
 
--- A current reader gets the change both from this list and from the view's record, which is safe.
+-- Passes a key of the list CHANGED to all readers of the view. A reader that is already current
+-- also gets that change from the view's record, but repeating a change is safe.
 local function pass_to_unfinished_readers(view, key, cause)
   local job = view.job
   if view.has_unfinished_reader then
@@ -31,8 +32,8 @@ end
 ---@type table<string, fun(view: sediment.view, suffix: string, cause: sediment.view.cause)>
 local LIST_HANDLERS = {
   [memo.FAILED] = rows.retry,
-  [memo.ROW] = rows.apply_missed_deletion, -- If a start has skipped records, any row may be gone.
-  [memo.FORMER] = rows.apply_missed_deletion, -- So may any row while a repair ignored changes.
+  [memo.ROW] = rows.apply_missed_deletion, -- A start may have skipped the record of a deletion.
+  [memo.FORMER] = rows.apply_missed_deletion, -- A repair may have ignored such a record.
   [memo.MIXED] = publish_mixed_group,
   [memo.CHANGED] = pass_to_unfinished_readers,
 }

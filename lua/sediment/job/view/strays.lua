@@ -47,7 +47,8 @@ function strays.remove(view, key)
   if has_only_row_ids then return strays.remove_deleted_row(view, key) end
   if view:accounts_for(key) then return end
 
-  -- A view that the edit has added has no results of an old script to protect. Any other may.
+  -- A view that the edit has added has no results of an old script. In any other view the key may
+  -- be such a result, so reconcile_key decides whether it stays.
   local is_added_by_edit = view.edit and not view.last_build
   if is_added_by_edit then return view.out:set(key, nil) end
   strays.reconcile_key(view, key)

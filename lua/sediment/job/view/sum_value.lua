@@ -3,6 +3,9 @@
 -- Plain integers are added to the group's own total. An amount with decimals or a name is added to
 -- a *term* instead: a separate total for that group, those decimals and that name. Such an amount
 -- raises the count of the group's total, but not its sum.
+--
+-- Each total has a `count`, and a sum in two parts: the sum is high * BASE + low, where BASE is
+-- 2^32 (totals.lua). A term counts in its smallest unit, so 2.50 with two decimals is 250.
 local amounts = require "sediment.job.view.amounts"
 local check = require "sediment.base.check"
 local extensions = require "sediment.job.view.extensions"
@@ -13,7 +16,6 @@ local tuple = require "sediment.format.tuple"
 local sum_value = {}
 
 local BASE = totals.BASE
-local EXACT = 2 ^ 53
 local NAMES_MAX = 100
 local UNNAMED = ""
 
@@ -27,13 +29,13 @@ sum_value.UNLIKE_AMOUNTS =
 
 -- ---- reading the terms ----
 
--- After an edit of `decimals`, one name can have two terms. This adds them, with the larger number
--- of decimal places.
+-- After an edit of `decimals`, one name can have two terms. Returns their sum, in the unit of the
+-- `fine` term, which is the one with more decimals.
 local function add_terms(coarse, fine)
   if coarse.decimals > fine.decimals then coarse, fine = fine, coarse end
   local high, low = coarse.high, coarse.low
-  -- Each turn multiplies by 10, with a carry. `high` becomes a float, which cannot wrap around;
-  -- format_total rejects it once it is inexact.
+  -- Multiplies the coarse sum by 10 for each decimal that it lacks, and carries from `low` to
+  -- `high`. `high` becomes a float, which cannot wrap around; format_total rejects an inexact one.
   for _ = coarse.decimals + 1, fine.decimals do
     high = high * 10.0 + math.floor(low * 10 / BASE)
     low = low * 10 % BASE
@@ -82,12 +84,15 @@ end
 --
 -- Each of these functions returns the JSON or nil, and a failure or nil.
 
+local EXACT_LIMIT = 2 ^ 53 -- A float is exact for all integers below this.
+local FLOAT_BASE = BASE + 0.0 -- A product with the integer BASE could wrap around.
+
 local function format_total(total, decimals)
   local count, high, low = total.count, total.high, total.low
-  local sum = high * 2 ^ 32 + low
+  local sum = high * FLOAT_BASE + low
   -- A sum with decimals is written digit by digit, so only its high part must be exact.
   local exact_part = decimals > 0 and high or sum
-  if math.abs(exact_part) >= EXACT then return nil, "the sum has reached 2^53" end
+  if math.abs(exact_part) >= EXACT_LIMIT then return nil, "the sum has reached 2^53" end
   if decimals == 0 then return ('{"count":%d,"sum":%d}'):format(count, sum), nil end
   return ('{"count":%d,"sum":%s}'):format(count, amounts.to_text(high, low, decimals)), nil
 end
@@ -109,6 +114,8 @@ local function format_group(total, terms)
   local names = check.sorted_keys(terms)
   if #names == 0 then return format_total(total, 0) end
 
+  -- The group's own total counts all amounts, but sums only the plain ones. So only its count needs
+  -- a correction to make it the total of the plain amounts.
   local plain = { count = total.count, high = total.high, low = total.low }
   for _, term in pairs(terms) do plain.count = plain.count - term.count end
   if plain.count > 0 then

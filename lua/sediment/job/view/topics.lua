@@ -113,8 +113,9 @@ function topics.lock_views(run)
   end
 end
 
---- delete_records removes rows without writing tombstones. The job notices that by this sum.
---- It raises `unknown_topic` if a topic was deleted.
+--- Returns the sum of the earliest offsets of all partitions. delete_records removes rows without
+--- writing tombstones, so the job notices such a deletion only by a change of this sum.
+--- This function raises `unknown_topic` if a topic was deleted.
 ---@param list sediment.topic[]
 ---@return number
 function topics.sum_of_log_starts(list)

@@ -11,7 +11,7 @@ local memo = require "sediment.job.view.memo"
 
 local totals = {}
 
-totals.BASE = 4294967296
+totals.BASE = 4294967296 -- 2^32, as an integer
 
 local BASE = totals.BASE
 

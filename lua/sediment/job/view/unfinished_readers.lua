@@ -2,7 +2,7 @@
 --
 -- Such a reader ignores the view's records, because most of them are from visits (invariant 4). But
 -- a real change, such as a deletion, must reach it at once. So the view's memo lists the changed
--- keys under CHANGED, and changes.lua scans that list.
+-- keys under CHANGED, and scan_slices.lua scans that list.
 local memo = require "sediment.job.view.memo"
 local scans = require "sediment.job.view.scans"
 

@@ -82,8 +82,8 @@ local function connect_inputs(self, declared)
   for _, name in ipairs(declaration.inputs(declared)) do
     if job.by_name[name] then table.insert(self.upstream, job.by_name[name]) end
     local readers = job.inputs[name].readers
-    local is_in_from_and_with = readers[#readers] == self
-    if not is_in_from_and_with then table.insert(readers, self) end
+    local is_listed = readers[#readers] == self -- An input can be both in `from` and in `with`.
+    if not is_listed then table.insert(readers, self) end
   end
 end
 
@@ -91,7 +91,7 @@ local function open_call(self)
   local safe_bytes = math.min(self.out.target.safe_bytes, self.memo.target.safe_bytes)
   self.value_bytes_max = math.floor(math.min(safe_bytes, VALUE_BYTES_MAX))
   -- The script's function gets this table as its parameter `view`. The ledger checks that `emit` is
-  -- called on it, and the call gives it its methods.
+  -- called on it, and Call.new adds the table's methods.
   local argument = {}
   self.ledger, self.closures = ledger.open(self, argument)
   self.call = Call.new(self, argument)

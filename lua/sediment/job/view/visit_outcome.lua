@@ -48,7 +48,7 @@ end
 
 -- ---- reading ----
 
--- Whether a view of an earlier script, which had that input, may be this view under an old name.
+-- Whether an earlier script's view, whose `from` was `old_input`, may be this view by an old name.
 local function may_be_renamed_view(view, old_input)
   if old_input == view.from.name then return true end
   -- If this view reads another view, the edit may have renamed that one too. `old_input` is then no
@@ -87,7 +87,7 @@ local function may_remove_results(view)
 end
 
 -- Returns a fact for each entry or group that the row had before the call, and has no longer. Only
--- their keys matter, so a group gets the fact of an entry too.
+-- the keys of these facts are read later, so a lost group is written in the form of an entry too.
 local function find_lost_facts(view, old_facts)
   local new_facts = view.ledger:results()
   if old_facts == new_facts or old_facts == "" then return "" end
@@ -174,9 +174,9 @@ local function for_edited_row(view, lost_facts)
   return outcome
 end
 
---- Decides the visit of the last call's row, in any view that is being rebuilt. After
---- "replace", the caller lists the row's failure, or ends an earlier one. It does no harm if
---- that has been done here already.
+--- Decides the visit of the last call's row, in any view that is being rebuilt. After "replace",
+--- the caller must list the row's failure, or end an earlier one. In an edited view, for_visit may
+--- have done that already, but repeating it does no harm.
 ---@param view sediment.view
 ---@param old_facts string
 ---@return sediment.view.outcome

@@ -14,8 +14,8 @@ local states = require "sediment.job.view.states"
 local topics = require "sediment.job.view.topics"
 local versions = require "sediment.job.view.versions"
 
--- The first makes sure that a commit follows within the usual interval.
-local schedule_commit, commit_now = schedule.note_change, schedule.commit
+local schedule_commit = schedule.note_change -- A commit then follows within the usual interval.
+local commit_now = schedule.commit
 
 local work = {}
 
@@ -49,7 +49,7 @@ local function take_scan_slice(job, scan)
   -- Each record can add keys to the list CHANGED, so its scan must not fall behind. A slice usually
   -- ends at `pause_at`, but this one gets all the time until the job must return to its host.
   if scan.prefix == memo.CHANGED then run.pause_at = run.return_at end
-  schedule_commit(run) -- A commit above has cleared the schedule.
+  schedule_commit(run) -- take_slice has scheduled one, but commit_now may have cleared that.
   scan.turn = job.slice_count
   scan_slices.take(scan)
   if not states.has_work(job) then commit_now(run) end
