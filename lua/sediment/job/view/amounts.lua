@@ -6,11 +6,9 @@ local amounts = {}
 
 local abs, floor = math.abs, math.floor
 
-local EXACT = 2 ^ 53
-local BASE = 2 ^ 32
-local DIGITS_MAX = 15
+local EXACT_INTEGER_LIMIT = 2 ^ 53
+local DIGITS_MAX = 15 -- of an amount with decimals, including those
 local NAME_BYTES_MAX = 64
-local THOUSANDS = "^[+-]?[1-9]%d?%d?%.%d%d%d$" -- In "1.500", the point may separate thousands.
 
 local BAD_INTEGER = "emit: an integer below 2^53 expected as the amount, got %s"
 local BAD_DECIMAL = "emit: at most %d digits and %d decimals expected as the amount, got %s"
@@ -18,7 +16,9 @@ local BAD_NAME = "emit: an identifier of up to 64 bytes expected as the name of 
 
 -- ---- from an amount to units ----
 
--- With fewer than 3 decimals, "1.500" may well mean 1500, so it is rejected.
+local THOUSANDS = "^[+-]?[1-9]%d?%d?%.%d%d%d$"
+
+-- The point in "1.500" may separate thousands. With fewer than 3 decimals, such a text is rejected.
 local function may_have_thousands(text, decimals)
   return decimals < 3 and text:find(THOUSANDS) ~= nil
 end
@@ -88,14 +88,15 @@ local function to_units(amount, decimals)
   local units
   if type(amount) == "number" then units = units_of_number(amount, decimals) end
   if type(amount) == "string" then units = units_of_text(amount, decimals) end
-  local limit = decimals > 0 and 10 ^ DIGITS_MAX or EXACT
+  local limit = decimals > 0 and 10 ^ DIGITS_MAX or EXACT_INTEGER_LIMIT
   if units and -limit < units and units < limit then return units end
   return reject(amount, decimals)
 end
 
 -- ---- from units to words ----
 --
--- A row's facts store each amount as a *word*, which is its units, and any decimals and name.
+-- A row's facts store each amount as a *word*: its units, followed by the view's `decimals` and the
+-- amount's name if it has either.
 
 -- A null or an empty text is no amount.
 local function is_missing(amount) return amount == "" or type(amount) == "userdata" end
@@ -128,6 +129,8 @@ function amounts.to_words(given, decimals)
 end
 
 -- ---- from units to JSON ----
+
+local BASE = 2 ^ 32
 
 --- Returns the decimal text of high * 2^32 + low units. That sum may not fit a float, so its digits
 --- come from a long division by 10.

@@ -14,20 +14,14 @@ local memo_files = require "sediment.job.view.memo_files"
 
 local blank = {}
 
-local SORT_STEPS = 30 -- in one slice
-local TOTALS_BYTES_MAX = 16 * 1024 * 1024 -- about 130,000 groups
-
--- A view's file is enlarged to at most this many times its keys at once.
-local GROWTH_MAX = 64
-
--- It gets room for at most one key for this many free bytes, so that it cannot fill the disk.
-local DISK_BYTES_PER_KEY = 1000
-
---- Whether a blank view has some of its rows: its phase `rows` is under way, or has ended.
+--- Whether the view is blank and is *being filled*. That lasts from the start of its phase `rows`
+--- until its memo has a file.
 ---@param view sediment.view
 ---@return boolean
 function blank.is_filling(view)
-  return view.is_blank and (view.has_begun_phase or view.has_visited_rows)
+  local is_in_rows_phase = view.has_begun_phase -- A view begins no other phase while it is blank.
+  local is_past_rows_phase = view.has_visited_rows
+  return view.is_blank and (is_in_rows_phase or is_past_rows_phase)
 end
 
 --- Ends the view's blankness. Call it before any write that is not a visit of the phase `rows`.
@@ -65,11 +59,21 @@ end
 -- Unlike the memo's file, that of the view is updated by each commit. This estimates the view's
 -- final number of keys and reserves room for them, so that the file is not rewritten as it grows.
 local function reserve_keys(view)
+  -- The estimate assumes that the remaining rows add keys at the same rate as the visited ones. A
+  -- few rows are a poor sample, so the factor is limited.
+  local GROWTH_MAX = 64
   local growth = math.min(view.from.kv:count() / view.rows_done, GROWTH_MAX)
+
+  -- Each reserved key requires this much free space, so that the file cannot fill the disk.
+  local DISK_BYTES_PER_KEY = 1000
   local affordable_keys = core.disk_room(view.job.run.options.store) / DISK_BYTES_PER_KEY
+
   local expected_keys = (view.out.kv:count() + view.out.write_count) * growth
   view.out.kv.map:expect(math.floor(math.min(expected_keys, affordable_keys)))
 end
+
+-- A view stops being blank once the totals in its ledger take more memory than this.
+local TOTALS_BYTES_MAX = 16 * 1024 * 1024 -- about 130,000 groups
 
 --- Completes the writes of a blank view for a commit. It publishes no group yet.
 ---@param view sediment.view
@@ -84,8 +88,8 @@ end
 
 -- ---- the end ----
 
---- Whether the memo must get its file before this phase can continue. Each phase but `rows` reads
---- the memo, and so does that one once the totals no longer fit in memory.
+--- Whether the memo must get its file before this phase can continue. The phase `rows` reads the
+--- memo only once the totals no longer fit in memory. All other phases always read it.
 ---@param view sediment.view
 ---@param phase string
 ---@return boolean
@@ -93,11 +97,13 @@ function blank.needs_memo_file(view, phase)
   return view.is_blank and (phase ~= "rows" or view.has_large_totals)
 end
 
+local SORT_STEPS_PER_SLICE = 30
+
 --- Takes a slice of the sort that builds the memo's file. At its end the view is no longer blank.
 ---@param view sediment.view
 function blank.sort_memo(view)
   view.memo_sort = view.memo_sort or {}
-  for _ = 1, SORT_STEPS do
+  for _ = 1, SORT_STEPS_PER_SLICE do
     if memo_files.build_step(view.memo.kv.map, view.memo_sort) == "done" then
       blank.finish(view)
       -- The rebuild continues only after the records that have waited, or the view could become

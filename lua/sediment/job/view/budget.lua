@@ -62,8 +62,8 @@ function budget.end_run_if_late(job)
   job.pace()
   if run.now() < run.return_at then return end
   run.is_script_current = true -- The next run need not load the script again.
-  -- repair.lua keeps its progress in `options.trials`. The next run gets only what `run.trials`
-  -- has.
+  -- repair.lua keeps its progress in `options.trials`. The runner fills that option of the next run
+  -- from `run.trials`, so the progress would be lost without this copy.
   run.trials = run.options.trials
   errors.fail(RESTART, "the start of the views continues")
 end

@@ -26,8 +26,8 @@ local function is_blamed(change)
   -- A row that fails on its own update, or on the deletion of a joined row, counts as bad data.
   if not change.is_update_of_joined_row then return false end
   if change.is_still_blamed then return true end
-  -- The pass blames a failing row only if it has a result to lose. This change removes that first,
-  -- so the pass would see only bad data. The failure is therefore blamed now (invariant 2).
+  -- The pass blames a failing row only if the row has a result to lose. If this change removes the
+  -- result first, the pass will see only bad data. So the failure is blamed now (invariant 2).
   return change.loses_result and change.is_before_pass
 end
 

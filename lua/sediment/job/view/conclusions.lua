@@ -1,4 +1,4 @@
--- Three things can be said only once the inputs' records have passed through all views:
+-- The job can draw three *conclusions* only once the inputs' records have passed through all views:
 --
 --  * that an edit has failed, since a visit may have failed on a row whose correction was unread;
 --  * that the views have all rows that a mirror has loaded;
@@ -46,7 +46,8 @@ local function conclude(job)
   job.rounds = nil
   job.failure = not job.busy_view and failed_edit.describe(job) or nil
 
-  -- The job's record has both conclusions, so the next commit must be made even without writes.
+  -- The job's record says whether an edit has failed and whether the inputs are loaded. To save
+  -- either conclusion, the next commit must be made even without writes.
   run.unsaved = job.failure ~= nil or job.loading.state ~= "done"
   job.loading:note_caught_up()
   schedule.commit(run)

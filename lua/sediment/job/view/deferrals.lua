@@ -13,7 +13,7 @@ local scans = require "sediment.job.view.scans"
 
 local deferrals = {}
 
---- The last call of the view's function.
+--- What `must_defer` needs to know about the last call of the view's function.
 ---@class sediment.view.call_on_busy_view
 ---@field is_joined_row_deleted boolean the change is the deletion of a row that it has looked up
 ---@field has_failed boolean
@@ -28,8 +28,9 @@ local function must_defer(call)
   if call.has_failed or call.has_gap then return true end
   -- Results from old values do no harm, because this view's own pass will compute them again.
   if call.has_results then return false end
-  -- The row is about to lose its results. If it has read only the busy view that has just changed,
-  -- that change is taken to be the reason. With any other busy view, an old value may be.
+  -- The row is about to lose its results. If the call has read only the busy view that has just
+  -- changed, that change is taken to be the reason. If it has read another busy view, the reason
+  -- may be an old value in that view.
   return call.reads_other_busy_view
 end
 
@@ -52,7 +53,8 @@ local function is_joined_row_deleted(view, change)
   -- deleted row only if the function still looks that key up.
   local new_facts = view.ledger:results()
   local is_still_looked_up = memo.lists(new_facts)[change.list]
-  if view.job.by_name[joined_name] and not is_still_looked_up then return false end
+  local is_key_of_view = view.job.by_name[joined_name] ~= nil
+  if is_key_of_view and not is_still_looked_up then return false end
 
   return not view:has_joined_row(joined_name, joined_key)
 end

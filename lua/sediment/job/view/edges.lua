@@ -7,14 +7,15 @@ local edges = {}
 
 ---@alias sediment.view.edge "first"|"last"
 
---- The answers for an input's present snapshot; Input:use_snapshot drops them. An entry without
---- `key` means that no row has the prefix.
+--- The keys that were found in an input's present snapshot. Input:use_snapshot drops this cache. An
+--- entry without `key` means that no row has the prefix.
 ---@class sediment.view.edge_cache
 ---@field first table<string, { key?: string }> by prefix
 ---@field last table<string, { key?: string }>
 ---@field changed table<string, table<string, true>> by prefix: the keys that may differ from `kv`
 
--- Returns the table's first or last key that the snapshot, if there is one, has too.
+-- Returns the table's first or last key with that prefix. If the input has a snapshot, this skips
+-- the keys that the snapshot lacks.
 local function find_in_table(input, prefix, edge)
   for key in input.kv:range { prefix = prefix, reverse = edge == "last" } do
     if input:read(key) then return key end
@@ -36,8 +37,8 @@ local function is_further_out(key, other, edge)
   return not less(key, other)
 end
 
--- A snapshot cannot be read in order. So this takes the table's answer, and compares it with each
--- key in which the snapshot may differ from the table.
+-- A snapshot cannot be read in order. So this finds the first or last key in the table, and
+-- compares it with each key whose row may differ between the snapshot and the table.
 local function find_in_snapshot(input, prefix, edge)
   input.edge_cache = input.edge_cache or { first = {}, last = {}, changed = {} }
   local cache = input.edge_cache

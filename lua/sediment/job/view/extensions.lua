@@ -16,6 +16,7 @@ local extensions = {}
 ---| "left over" # an earlier script has used one, and the present rebuild removes those keys
 ---| "used" # the script has used one since the last rebuild began
 
+-- What follows the topic's id in the value of MARKED.
 local SUFFIXES = { ["left over"] = "", used = memo.USED }
 
 ---@param view sediment.view
@@ -27,7 +28,7 @@ function extensions.load(view)
   -- This release never writes both keys, but a repair by 0.7.0 adds TOPIC. That repair uses no
   -- extension, so any keys of one are left over.
   local has_old_release_begun_repair = view.memo:get(memo.TOPIC) ~= nil
-  if suffix == "" or has_old_release_begun_repair then return "left over" end
+  if suffix == SUFFIXES["left over"] or has_old_release_begun_repair then return "left over" end
   return "used"
 end
 

@@ -14,8 +14,9 @@ local function do_all_groups_fail(view)
   return true
 end
 
--- Bad data alone makes an edit fail if it leaves nothing of the view, since the script is then the
--- likely cause. That is so if something has begun to fail since the edit, and
+-- Even if no failure is blamed, an edit fails if the failures leave nothing of the view, since the
+-- script is then the likely cause. This requires that a row or a group has begun to fail since the
+-- edit, and that
 --
 --  * the view is empty, because failed changes have removed its results; or
 --  * some group fails, and either the view is empty or all groups fail; or

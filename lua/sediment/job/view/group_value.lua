@@ -35,7 +35,7 @@ local function collect_members(view, key)
   return text, failure
 end
 
--- The total of a `collect` has the number of its values, and their size in bytes.
+-- In the total of a `collect`, `count` is the number of values, and the sum is their size in bytes.
 local function value_of_collect(view, key, total)
   local bytes, bytes_max = total.high * 2 ^ 32 + total.low, view.value_bytes_max - #key
   if total.count > VALUES_MAX or bytes > bytes_max then
@@ -58,9 +58,9 @@ function group_value.compute(view, key)
   return sum_value.compute(view, key, total)
 end
 
---- For the check before a repair. If `reduce` fails both on the values of one row and on all that
---- the memo has for the group, this returns the first of those failures. Either one alone may have
---- another cause, such as too few values or a corrupt memo.
+--- For the check before a repair. Calls `reduce` with the values of one row, and returns that
+--- failure only if `reduce` also fails with all values that the memo has for the group. One failure
+--- alone proves nothing: the row may have too few values, or the memo may be corrupt.
 ---@param view sediment.view
 ---@param key string
 ---@param values string those of one row, as JSON, separated by commas

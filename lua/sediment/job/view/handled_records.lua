@@ -2,7 +2,8 @@
 -- These are the job's own writes, and the records that a commit has read ahead.
 --
 -- A commit does not return the offsets of its writes. But if the job had handled all earlier
--- records, and the topic has grown by exactly the number of its writes, then all are its own.
+-- records, and the topic has grown by exactly the number of the commit's writes, then all new
+-- records are the job's own.
 local ends = require "sediment.job.input.ends"
 
 ---@class sediment.view.handled_records

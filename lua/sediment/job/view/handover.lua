@@ -1,8 +1,8 @@
 -- Lets `sediment run` take over a consumer group from a program whose edit has failed.
 --
--- A job of store:job keeps running after a failed edit, and so keeps its group. A run of the
--- command may be able to end the failure. It asks for the group by holding a lock until it ends,
--- and the program's job releases the group when it finds that lock taken.
+-- A job of store:job keeps running after a failed edit, and so keeps its consumer group. A run of
+-- the command may be able to end the failure. That run asks for the group by holding a second lock,
+-- the *request lock*. The program's job releases the group when it finds the request lock taken.
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
 local job_commit = require "sediment.metadata.job_commit"
@@ -32,7 +32,8 @@ function handover.is_requested(options)
   return false
 end
 
--- The same script would only fail again, unless it repairs the views.
+-- Whether the group has a failed edit that this run may end. That takes another script or a repair,
+-- since the same script would only fail again.
 local function may_end_failure(script, options)
   local group = errors.unless("not_found", options.store.group, options.store, options.group)
   local status = group and job_commit.view_status(group.offsets)
@@ -41,9 +42,9 @@ local function may_end_failure(script, options)
   return assert(status).code ~= script.plan.digest or options.from == "earliest"
 end
 
---- For the command. Returns once it has the group's lock, or once it is clear that it will not get
---- it. `options.locks` keeps the lock of the request, and as `file` that of the group, until the
---- job ends.
+--- For the command. Waits for the consumer group's lock, but only until the timeout, and only while
+--- this run may end a failed edit. Until the job ends, `options.locks.request` keeps the request
+--- lock, and `options.locks.file` keeps the group's lock.
 ---@param script table
 ---@param options sediment.job.options
 ---@param host sediment.job.host

@@ -29,8 +29,8 @@ local DECLINED = false
 ---@field has_tuples boolean its keys are tuples, so a lookup of several parts makes a tuple
 ---@field has_expiry boolean expired rows get tombstones
 ---@field has_read_deadline boolean the job has read a row with a deadline, without `has_expiry`
----@field may_differ_from_file boolean the job may have seen a row as the table's file never had it,
---- because the file was out of date or the row had expired. repeats.lua then cannot trust the file
+---@field may_differ_from_file boolean a read may have disagreed with the table's file, because the
+--- file was out of date or the row had expired. repeats.lua then cannot trust the file
 ---@field edge_cache? sediment.view.edge_cache
 ---@field recent_keys? sediment.view.recent_keys
 local Input = {}
@@ -52,7 +52,8 @@ end
 
 local function as_text(text) return text end
 
--- A map has the keys of its own input. Any other view has the keys that it emits.
+-- Whether an input's keys are tuples. An index, a sum and a collect emit tuples, and a map has the
+-- keys of its own input. The keys of a table that is no view count as text.
 local function has_tuples(declared_views, name)
   local declared = declared_views[name]
   if not declared then return false end

@@ -33,7 +33,8 @@ local function fail(message, ...) error(message:format(...), 0) end
 
 -- ---- the conversion rules ----
 
--- A number with 15 or 16 digits may be exact, but `..` writes it as in 1.2345678901235e+14.
+-- An integer with 15 or 16 digits can be exact in a float, but `..` rounds that float to a text
+-- such as 1.2345678901235e+14. Different numbers would then have the same key.
 local function has_rounded_number(text)
   local passes_cheap_test = #text > 6 and text:find("e+1", 1, true) ~= nil
   return passes_cheap_test and text:find "%d%.%d+e%+1[45]" ~= nil
@@ -48,7 +49,8 @@ end
 
 local function to_tuple_part(part) return tuple.part(part) or fail(BAD_PART, check.shown(part)) end
 
--- Converts a list of parts. As among arguments, a nil or a null means that there is no key.
+-- Converts a key that is given as a list of parts. If a part is nil or null there is no key, just
+-- as when the parts are separate arguments.
 local function list_to_key(parts)
   for i, part in pairs(parts) do
     local follows_nil = type(i) == "number" and i > 1 and parts[i - 1] == nil
@@ -57,8 +59,8 @@ local function list_to_key(parts)
   return tuple.bytes(parts) or fail(BAD_TEXT, check.shown(parts))
 end
 
--- Besides the parts of keys, the ledger has Lua convert amounts, and reject what a function has
--- wrongly returned.
+-- Returns the functions that the ledger calls: three that convert keys, one that converts amounts,
+-- and one that raises the error for a wrong return value of the view's function.
 local function rules_of(view)
   local rules = { text = to_text, part = to_tuple_part, list = list_to_key }
 
@@ -97,8 +99,8 @@ function ledger.has_results(view)
   return has_own_key or next(memo.result_keys(facts)) ~= nil
 end
 
--- The ledger cannot read a memo that has no current file. Lua then reads for it the row's old
--- facts, and its values in the memo's lists.
+-- The ledger cannot read a memo that has no current file. So this reads the row's old facts and the
+-- row's values in the memo's lists, and passes both to the ledger.
 local function replace_with_old_facts(view, publish_in)
   local id = view.call.id
   local old_facts, old_values = view:saved_facts(id), {}

@@ -5,11 +5,6 @@ local edges = require "sediment.job.view.edges"
 
 local lookups = {}
 
--- A function that follows references in a circle recurses without end, and Lua 5.4 would take
--- seconds to overflow its stack. So a call with many lookups fails if its stack is this deep.
-local DEPTH_MAX = 40000
-local LOOKUPS_PER_DEPTH_CHECK = 40000
-
 ---@return any nothing it never returns
 local function fail(message, ...) error(message:format(...), 0) end
 
@@ -27,20 +22,29 @@ function lookups.note_busy_view(view, input_name)
   return upstream
 end
 
--- A *gap* is a row that a busy view may lack only because its rebuild has not ended.
-local function note_gap(view, input_name, text)
+-- A call has a *gap* if a lookup may have missed data that a busy view's rebuild is yet to add.
+-- deferrals.lua then defers the change. There are two cases:
+--
+--  * The lookup has found no row.
+--  * The busy view has never been complete, so even a row that was found may be premature: a group
+--    may have only some of its rows, and `first` or `last` may find another row later.
+local function note_gap(view, input_name, is_row_missing)
   local busy_view = lookups.note_busy_view(view, input_name)
   if not busy_view then return end
-  -- A view that has never been complete may still lack rows, even if this lookup has found one.
-  local is_new_view = busy_view.last_build == nil
-  if is_new_view or not text then view.call.has_gap = true end -- See deferrals.lua.
+  local was_never_complete = busy_view.last_build == nil
+  if is_row_missing or was_never_complete then view.call.has_gap = true end
 end
 
--- Adds the summary's counts for the lookups in an input, and returns them.
-local function add_counts(joins, input_name)
-  joins[input_name] = { asked = 0, found = 0 }
-  return joins[input_name]
+-- Creates the summary's counters for the lookups in an input, and returns them.
+local function create_counts(counts_by_input, input_name)
+  counts_by_input[input_name] = { asked = 0, found = 0 }
+  return counts_by_input[input_name]
 end
+
+-- A function that follows references in a circle recurses without end, and Lua 5.4 would take
+-- seconds to overflow its stack. So a call with many lookups fails if its stack is this deep.
+local DEPTH_MAX = 40000
+local LOOKUPS_PER_DEPTH_CHECK = 40000
 
 local function check_depth()
   if debug.getinfo(DEPTH_MAX, "") then fail "stack overflow" end
@@ -71,22 +75,27 @@ function lookups.new_method(call, method)
     if not is_get then view.has_used_extension = true end
 
     local is_tuple = not is_get or (part_count > 1 and input.has_tuples)
-    -- Both make a key of the parts, and note in the ledger that the row depends on it.
+    -- `depend` makes a key of the parts, and notes in the ledger that the row depends on that key.
     local depend = is_tuple and depend_on_tuple or depend_on_text
     local key = depend(name, ...)
 
-    local joins = call.lookup_counts -- It is nil outside a pass.
-    local counts = joins and (joins[name] or add_counts(joins, name))
+    local by_input = call.lookup_counts -- It is nil outside a pass.
+    local counts = by_input and (by_input[name] or create_counts(by_input, name))
     if counts then counts.asked = counts.asked + 1 end
     if not key then return nil end -- One of its parts is nil.
     call.lookup_count = call.lookup_count + 1
     if call.lookup_count % LOOKUPS_PER_DEPTH_CHECK == 0 then check_depth() end
 
     local read = is_get and input.read or edges.read
-    local ok, text = pcall(read, input, key, method)
-    if call.reads_views then note_gap(view, name, text) end
-    if counts and text then counts.found = counts.found + 1 end
-    if not ok then raise_read_failure(call, text) end
+    local ok, text_or_error = pcall(read, input, key, method)
+    -- A read that has failed is noted too, since deferrals.lua must know whether a failed call has
+    -- read a busy view. Such a read does not count as a missing row.
+    local is_row_missing = not text_or_error
+    if call.reads_views then note_gap(view, name, is_row_missing) end
+    if counts and not is_row_missing then counts.found = counts.found + 1 end
+    if not ok then raise_read_failure(call, text_or_error) end
+
+    local text = text_or_error
     return text and input.decode(text)
   end
 end

@@ -21,14 +21,14 @@ function memo_files.build_step(map, progress)
 end
 
 -- Besides the memos of the present views, the job opens those of earlier scripts (opening.lua). The
--- job's record lists those among its outputs.
-local function list_topics(job)
+-- job's record lists those among its outputs, so this includes all outputs, even if they are views.
+local function list_possible_memos(job)
   local names = check.sorted_keys(job.run.storage.record.outputs)
   for _, name in ipairs(job.plan.order) do table.insert(names, name .. memo.SUFFIX) end
   return names
 end
 
-local function open_map(store, name)
+local function open_if_memo(store, name)
   local is_memo = name:sub(-#memo.SUFFIX) == memo.SUFFIX
   local topic = is_memo and store:topic(name)
   if not topic then return nil end
@@ -50,12 +50,12 @@ end
 --- opened. It can take several runs.
 ---@param job sediment.view.job
 function memo_files.build_missing(job)
-  -- An open map holds the state of its sort, so it must outlive a run that ends early. It is
-  -- therefore kept among the views' locks, which last until the job ends. Their keys are strings,
-  -- so these integers cannot collide with them.
+  -- An open file (a `map`) holds the state of its sort, so it must outlive a run that ends early.
+  -- It is therefore kept in the table of the views' locks, which lasts until the job ends. The
+  -- locks have strings as keys and the files have integers, so they cannot collide.
   local open_maps = job.run.options.locks.views
-  for i, name in ipairs(list_topics(job)) do
-    open_maps[i] = open_maps[i] or open_map(job.run.options.store, name)
+  for i, name in ipairs(list_possible_memos(job)) do
+    open_maps[i] = open_maps[i] or open_if_memo(job.run.options.store, name)
     if open_maps[i] then build(job, open_maps[i]) end
     open_maps[i] = nil
   end
