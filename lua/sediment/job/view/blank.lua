@@ -6,7 +6,7 @@
 -- file at the end. The ledger keeps the totals of all groups in memory meanwhile.
 --
 -- A change would have to read the memo, so new records wait while a blank view is being filled.
--- Blankness is never saved. If the build is interrupted, the next run continues it as usual.
+-- Blankness is never saved. The next run continues an interrupted build as an ordinary rebuild.
 local budget = require "sediment.job.view.budget"
 local core = require "sediment.core"
 local ends = require "sediment.job.input.ends"
@@ -14,8 +14,8 @@ local memo_files = require "sediment.job.view.memo_files"
 
 local blank = {}
 
---- Whether the view is blank and is *being filled*. That lasts from the start of its phase `rows`
---- until its memo has a file.
+--- Whether a blank view is *being filled*: its phase `rows` has begun, or has ended. A blank view
+--- that still waits for its turn is not being filled, nor is a view that is no longer blank.
 ---@param view sediment.view
 ---@return boolean
 function blank.is_filling(view)
@@ -28,8 +28,8 @@ end
 ---@param view sediment.view
 function blank.finish(view)
   view.is_blank = false
-  view.memo.is_log_only = false
-  view.out.kv.map:expect(0) -- The file need not grow any further; see reserve_keys.
+  view.memo.is_log_only = false -- Commits update the memo's file again.
+  view.out.kv.map:expect(0) -- This ends the reservation that reserve_keys, below, has made.
 end
 
 -- ---- records ----
@@ -41,15 +41,16 @@ function blank.delays_records(job)
   return job.busy_view ~= nil and blank.is_filling(job.busy_view)
 end
 
---- While the inputs' records wait, this moves the job past its own writes to the view. A later run
---- would otherwise have to check each of those.
+--- Call it while new records wait. It moves the job's position in the busy view's topic past the
+--- records that the job itself has written. A later run would otherwise have to check whether each
+--- of them is an outside write.
 ---@param job sediment.view.job
 function blank.skip_own_records(job)
   local run, view = job.run, assert(job.busy_view)
-  for p in pairs(view.handled_output.positions) do
-    local offset = view.handled_output:first_unhandled(p)
-    local has_moved = run.positions:advance { [view.name] = { [p] = offset } }
-    if has_moved then run.source:seek_partition(view.name, p, offset) end
+  for partition in pairs(view.handled_output.positions) do
+    local offset = view.handled_output:first_unhandled(partition)
+    local has_moved = run.positions:advance { [view.name] = { [partition] = offset } }
+    if has_moved then run.source:seek_partition(view.name, partition, offset) end
   end
   job.pace()
 end
@@ -64,7 +65,7 @@ local function reserve_keys(view)
   local GROWTH_MAX = 64
   local growth = math.min(view.from.kv:count() / view.rows_done, GROWTH_MAX)
 
-  -- Each reserved key requires this much free space, so that the file cannot fill the disk.
+  -- At most one key is reserved per this much free space, so that the file cannot fill the disk.
   local DISK_BYTES_PER_KEY = 1000
   local affordable_keys = core.disk_room(view.job.run.options.store) / DISK_BYTES_PER_KEY
 
@@ -81,7 +82,7 @@ function blank.complete_writes(view)
   -- This writes the changed totals to the memo, and returns the memory that all of them take.
   local totals_bytes = view.ledger:save_groups()
   view.has_large_totals = totals_bytes > TOTALS_BYTES_MAX
-  view.out:count_writes()
+  view.out:count_writes() -- This sets `write_count`, which reserve_keys uses.
   if blank.is_filling(view) then view.memo:stop_updating_file() end
   if view.rows_done > 0 then reserve_keys(view) end
 end

@@ -5,7 +5,8 @@ local core = require "sediment.core"
 local memo_keys = require "sediment.metadata.memo_keys"
 
 local declaration = {
-  MEMO = memo_keys.SUFFIX,
+  MEMO = memo_keys.SUFFIX, -- ".memo"
+  -- The error for a script with views that is run on a Kafka cluster.
   ON_CLUSTER = "views need a local store; mirror their inputs to one beside the readers, " ..
     "and run the script there",
 }
@@ -44,8 +45,8 @@ function declaration.inputs(declared)
   return names
 end
 
---- Whether a file has returned a script with views. A file that defines topics can also have a
---- field `views`, for a topic of that name.
+--- Whether the table that a Lua file has returned is a script with views. A field `views` is not
+--- proof enough: a file that defines topics has one too, if a topic is named "views".
 ---@param returned table
 ---@return boolean
 function declaration.is_in(returned)
@@ -61,6 +62,7 @@ end
 --
 -- Each function whose name ends in `_problem` returns a message, or nil if all is well.
 
+-- A table with n keys is such a list if it has a string at each index from 1 to n.
 local function is_list_of_strings(list)
   local count = 0
   for _ in pairs(list) do
@@ -95,7 +97,8 @@ local function combination_problem(declared)
   end
 end
 
--- For the name of a view or of an input. A view's name must also be legal with the memo's suffix.
+-- Checks the name of a view or of an input. A view's name must be a legal topic name both with the
+-- memo's suffix, which may make it too long, and without.
 local function name_problem(views, name)
   local longest_name = views[name] and name .. declaration.MEMO or name
   for _, topic_name in ipairs { longest_name, name } do
@@ -172,7 +175,8 @@ local function digest_of(script, order, text_version)
   return core.digest("", parts)
 end
 
--- A version is a digest of the file's text and arguments, then "+" and one of any modules.
+-- `version` is "TEXT" or "TEXT+MODULES". TEXT is a digest of the file's text and arguments, and
+-- MODULES is a digest of the modules that the file requires. A script without a file has none.
 local function new_plan(script, order, depth, version)
   local text_digest = digest_of(script, order, version and version:match "^[^+]*")
   local modules = version and version:match "%+(.+)"
@@ -190,7 +194,7 @@ end
 -- are the inputs and the views themselves.
 local function set_implied_fields(script, plan, topic_names)
   script.from = topic_names
-  script.on_record = error -- It is never called, because records.lua takes the records.
+  script.on_record = error -- a placeholder that is never called: records.lua takes the records
   script.exactly_once = true
   script.checkpoint = false
   script.schema = script.schema or plan.digest

@@ -1,5 +1,5 @@
--- Finds out at a start whether the script has been edited: whether another script has last
--- completed some view. An edit lasts over restarts, until all views are current again.
+-- Finds out at a start whether the script has been edited: whether the last complete build of some
+-- view was by a different script. An edit lasts over restarts, until all views are current again.
 local memo = require "sediment.job.view.memo"
 local passes = require "sediment.job.view.passes"
 local versions = require "sediment.job.view.versions"
@@ -52,8 +52,9 @@ local function find_edit(job)
   return { replacements = find_replacements(edited_views), is_assumed = lacks_only_modules }
 end
 
--- The facts do not list the values of a map. So after an edit of its kind, only this tells the job
--- to look for such a value under each row's key, and to remove it.
+-- Whether the view is a map, or has been one since its last build. Say that an edit turns a map
+-- into an index. The facts do not list the map's old values, so the job must know to look for one
+-- under each row's key, and to remove it.
 local function may_have_map_values(view)
   if view.kind == "map" or view.memo:get(memo.WAS_MAP) then return true end
   return view.last_build ~= nil and view.last_build.kind == "map"
@@ -61,16 +62,19 @@ end
 
 -- ---- writing ----
 
--- This edit makes the view a map. A second edit may change its kind again before a build has ended,
--- and the last build would then not show that it was a map.
+-- Sets WAS_MAP if the edit turns the view into a map. Say that an index becomes a map, and a second
+-- edit makes it a sum before the rebuild has ended. The last build then still says "index", and
+-- only WAS_MAP shows that the view may have a map's values.
 local function mark_map_values(view)
   local was_other_kind = view.last_build and view.last_build.kind ~= "map"
   if view.kind == "map" and was_other_kind then view.memo:set(memo.WAS_MAP, "") end
 end
 
--- Release 0.7.0 may take the job over. It knows only the digest of the script's text, so it would
--- miss an edit of a module. The last build is therefore saved again with its full digest, which
--- includes its modules, and so equals the digest of no text.
+-- Makes an edit of only a module visible to release 0.7.0, which may take the job over.
+--
+-- The memo has the last build with only the digest of its text, which is `build.saved_digest`.
+-- 0.7.0 compares that with the digest of the present text, and would find no edit. So the build is
+-- saved again with `build.digest`, which also covers its modules, and so matches no text.
 local function show_edit_to_old_release(view)
   if not is_edited(view) then return end
   local build = view.last_build --[[@as sediment.view.build]]
@@ -90,7 +94,7 @@ function edit.load(job)
   end
   job.edit = find_edit(job)
   for _, view in ipairs(job.views) do
-    -- A repair accepts the failures of the edit, so it keeps no old results.
+    -- A current view has no visits left, and a repair accepts the failures of the edit.
     local is_current = view.phases == nil
     local keeps_old_results = not is_current and not passes.is_repairing(view)
     if keeps_old_results then view.edit = job.edit end

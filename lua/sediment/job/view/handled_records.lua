@@ -1,5 +1,6 @@
 -- Tracks the records of a topic that need no more handling when the job's consumer reaches them.
--- These are the job's own writes, and the records that a commit has read ahead.
+-- These are the job's own writes, and the records that a commit has already applied in order to
+-- catch up to a cut.
 --
 -- A commit does not return the offsets of its writes. But if the job had handled all earlier
 -- records, and the topic has grown by exactly the number of the commit's writes, then all new
@@ -43,14 +44,14 @@ end
 --- Call it before each commit.
 ---@param count integer the commit's writes to the topic
 function HandledRecords:expect_writes(count)
-  examine_last_commit(self)
+  examine_last_commit(self) -- This must happen before the next commit makes the topic grow.
   if count == 0 then return end
   self.commit = { ends_before = ends.of_topic(self.topic), count = count }
 end
 
 --- Returns the first offset that the job has yet to handle. The first call after a commit also
 --- advances that offset past the commit's writes, if no other process has written.
----@param p integer
+---@param p integer the partition
 ---@return integer
 function HandledRecords:first_unhandled(p)
   examine_last_commit(self)
@@ -58,7 +59,7 @@ function HandledRecords:first_unhandled(p)
 end
 
 --- Notes that the job has handled a record, and all earlier ones.
----@param p integer
+---@param p integer the partition
 ---@param offset integer
 function HandledRecords:note(p, offset)
   self.positions[p] = math.max(self.positions[p] or 0, offset + 1)

@@ -27,10 +27,12 @@ local DECLINED = false
 ---@field format? sediment.format unless the rows are JSON or plain text
 ---@field decode fun(text: string): any
 ---@field has_tuples boolean its keys are tuples, so a lookup of several parts makes a tuple
----@field has_expiry boolean expired rows get tombstones
+---@field has_expiry boolean the job learns of each expiry: expired rows get tombstones, or the
+--- input is a view, whose rows never expire
 ---@field has_read_deadline boolean the job has read a row with a deadline, without `has_expiry`
----@field may_differ_from_file boolean a read may have disagreed with the table's file, because the
---- file was out of date or the row had expired. repeats.lua then cannot trust the file
+---@field may_differ_from_file boolean the job may have read a row differently from how the table's
+--- file has it, because the file was out of date or the row had expired. The file's earlier values
+--- of a key then do not show what the job has seen, so repeats.lua cannot rely on them
 ---@field edge_cache? sediment.view.edge_cache
 ---@field recent_keys? sediment.view.recent_keys
 local Input = {}
@@ -77,7 +79,7 @@ function Input.open(job, name, format)
     handled = HandledRecords.new(topic, {}),
     decode = as_text,
     has_tuples = has_tuples(declared_views, name),
-    has_expiry = is_view or must(topic:config())["key.expiry"], -- A view's rows never expire.
+    has_expiry = is_view or must(topic:config())["key.expiry"],
     has_read_deadline = false,
     may_differ_from_file = false,
   }, Input)
@@ -124,10 +126,12 @@ function Input:read(key)
   local kv = self.kv
   ---@type any
   local text = DECLINED
-  if not self.snapshot then text = read_in_c(nil, kv.source, key) end
+  local uncommitted_writes = nil -- An input has none.
+  if not self.snapshot then text = read_in_c(uncommitted_writes, kv.source, key) end
   local is_read_by_lua = text == DECLINED
   if is_read_by_lua then text = (self.snapshot or kv):get(key) end
-  if kv.source ~= kv.map then self.may_differ_from_file = true end
+  local has_bypassed_file = kv.source ~= kv.map
+  if has_bypassed_file then self.may_differ_from_file = true end
   if not text then return nil end
 
   if self.format and self.format.fetch then must(self.format.fetch(text)) end
@@ -138,8 +142,9 @@ function Input:read(key)
   return text
 end
 
---- The job learns of an expiry only from a tombstone, and those are written only in topics with the
---- config `key.expiry`. A mirror can copy rows with deadlines into a topic that lacks it.
+--- Sets the topic's config `key.expiry`, if the job has read a row with a deadline without it. A
+--- mirror can copy such rows into any topic. Only with that config does an expired row get a
+--- tombstone, and only from the tombstone does the job learn of the expiry.
 function Input:enable_expiry_if_needed()
   if not self.has_read_deadline then return end
   tasks.enable_expiry(self.topic)

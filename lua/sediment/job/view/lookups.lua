@@ -8,8 +8,9 @@ local lookups = {}
 ---@return any nothing it never returns
 local function fail(message, ...) error(message:format(...), 0) end
 
---- Call it when the function reads an input. If both `view` and that input are busy views, the
---- results may be premature. This then adds the input to `call.busy_views`, and returns it.
+--- Call it when the function of `view` reads an input. If that input is a busy view, and `view` is
+--- busy too, the function may see rows that the input's rebuild has yet to replace. In that case,
+--- this adds the input's view to `call.busy_views` and returns it. Otherwise it returns nil.
 ---@param view sediment.view
 ---@param input_name string
 ---@return sediment.view?
@@ -42,7 +43,8 @@ local function create_counts(counts_by_input, input_name)
 end
 
 -- A function that follows references in a circle recurses without end, and Lua 5.4 would take
--- seconds to overflow its stack. So a call with many lookups fails if its stack is this deep.
+-- seconds to overflow its stack. So after every LOOKUPS_PER_DEPTH_CHECK lookups, the call fails if
+-- its stack has a level DEPTH_MAX.
 local DEPTH_MAX = 40000
 local LOOKUPS_PER_DEPTH_CHECK = 40000
 
@@ -50,8 +52,9 @@ local function check_depth()
   if debug.getinfo(DEPTH_MAX, "") then fail "stack overflow" end
 end
 
--- A failure of the store is not the row's, so the run ends even if the function catches it. A stack
--- overflow is different: it comes from the function's own recursion, and fails only the row.
+-- Raises the error of a read. The row is not at fault, so the error is also saved in
+-- `call.store_failure`, which ends the run even if the view's function catches the error. The
+-- exception is a stack overflow: the function's own recursion causes it, so it fails only the row.
 local function raise_read_failure(call, raised)
   local is_caused_by_function = tostring(raised):find "stack overflow"
   if not is_caused_by_function then call.store_failure = raised end
@@ -74,6 +77,7 @@ function lookups.new_method(call, method)
     if part_count == 0 then fail("%s: a table and a key expected", method) end
     if not is_get then view.has_used_extension = true end
 
+    -- `first` and `last` always take the leading parts of a tuple.
     local is_tuple = not is_get or (part_count > 1 and input.has_tuples)
     -- `depend` makes a key of the parts, and notes in the ledger that the row depends on that key.
     local depend = is_tuple and depend_on_tuple or depend_on_text
@@ -88,8 +92,9 @@ function lookups.new_method(call, method)
 
     local read = is_get and input.read or edges.read
     local ok, text_or_error = pcall(read, input, key, method)
-    -- A read that has failed is noted too, since deferrals.lua must know whether a failed call has
-    -- read a busy view. Such a read does not count as a missing row.
+    -- A read has three outcomes: a text, nil for a missing row, or an error. The next lines treat
+    -- an error like a text, so the summary counts that lookup as found. The error is raised only
+    -- afterwards, because deferrals.lua must know whether a failed call has read a busy view.
     local is_row_missing = not text_or_error
     if call.reads_views then note_gap(view, name, is_row_missing) end
     if counts and not is_row_missing then counts.found = counts.found + 1 end

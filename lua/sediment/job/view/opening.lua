@@ -40,14 +40,15 @@ local function open_tables(job)
   local run, script = job.run, job.run.script
   local inputs_and_views = script.reads
   local script_formats = formats.new(script, inputs_and_views, run.options.store)
-  local format_of = script_formats and script_formats.values or {}
+  local format_of = script_formats and script_formats.values or {} -- of its values, by topic name
   for i, name in ipairs(inputs_and_views) do job.topics[i] = run.source.topics[name] end
   for _, name in ipairs(job.plan.order) do open_view(job, name, format_of) end
   job.log_starts = topics.sum_of_log_starts(job.topics)
 end
 
--- A user may have a table with the name of the view or its memo, and a rebuild would remove its
--- keys as strays. The job knows its own tables, because a memo saves the id of its view's topic.
+-- Fails if the view or its memo has keys but is not the job's own table. A user may have a table of
+-- that name, whose keys a rebuild would remove. A memo saves the id of its view's topic. So a memo
+-- is the job's own if it has any such id, and a view is if its topic has that very id.
 local function reject_tables_of_user(view)
   local saved_id = extensions.saved_topic_id(view)
   local is_own_view = saved_id == partitions.topic_id(view.out.target.topic)
@@ -70,13 +71,13 @@ local function was_removed(job, view_name, old_memo)
 end
 
 -- A view that an edit has renamed looks for its earlier failures in the old memos. So the job keeps
--- those that list a failure, and closes the others.
+-- each memo that lists a failure and knows the `from` of a complete build, and closes the others.
 local function keep_if_it_has_failures(job, old_memo)
   local next_failure = old_memo:range { prefix = memo.FAILED }
   local has_failure = next_failure() ~= nil
-  local input_name = has_failure and versions.read_last_input(old_memo)
-  if not input_name then return old_memo:close() end
-  job.old_memos[old_memo] = input_name
+  local old_from = has_failure and versions.read_last_input(old_memo)
+  if not old_from then return old_memo:close() end
+  job.old_memos[old_memo] = old_from
 end
 
 local function inspect_old_memo(job, view_name, old_memo)
@@ -86,8 +87,9 @@ local function inspect_old_memo(job, view_name, old_memo)
   keep_if_it_has_failures(job, old_memo)
 end
 
--- Opens each memo among the topics that the job's record lists as written. The memo of a present
--- view is listed too. It gets a second handle here, so closing that does not affect the view.
+-- Inspects each memo among the topics that the job's record lists as written. So the "old"
+-- memos include those of the present views. Each is opened anew here, and closing that handle does
+-- not affect the view's own.
 local function inspect_old_memos(job)
   local store = job.run.options.store
   for _, output in ipairs(check.sorted_keys(job.run.storage.record.outputs)) do

@@ -19,7 +19,7 @@ local AGE_MAX = 100 -- how many of a key's earlier values are compared
 ---@field keys table<string, true>
 ---@field count integer
 
--- Whether the set has room, and covers the record's partition and offset.
+-- Whether `recent` exists, has room for a key, and covers the record's partition and offset.
 local function is_usable_for(recent, record)
   if not recent or recent.count >= RECENT_KEYS_MAX then return false end
   return recent.partition == record.partition and record.offset < recent.log_end
@@ -66,11 +66,12 @@ end
 --- One of the recent values of a key, which a table's file keeps besides the current one.
 ---@class sediment.view.past_value
 ---@field text? string nil if the key had no value
----@field offset integer of its record
+---@field offset integer of its record; only valid with a `text`
 ---@field has_deadline boolean
 
--- Returns the value that the record's key had `age` writes ago. Returns nil if the file no longer
--- has that, or if it was in another partition, whose offsets cannot be compared.
+-- Returns the value that the record's key had `age` writes ago; the age 0 is its newest value.
+-- Returns nil if the file no longer has that value, or if the value was in another partition, whose
+-- offsets cannot be compared.
 ---@return sediment.view.past_value?
 local function find_past_value(pin, record, age)
   local text, offset, partition, _, _, _, deadline = pin:find(record.key, age)
@@ -80,17 +81,18 @@ local function find_past_value(pin, record, age)
   return { text = text, offset = offset, has_deadline = deadline and true or false }
 end
 
--- Goes back from the key's newest value to the one before the record, and compares each with
--- `text`.
-local function compare_past_values(job, input, record, text, pin)
+-- Goes back from the key's newest value to the one before the record, and compares each with the
+-- row's current value. The verdict is "same" only if all of them equal it.
+local function compare_past_values(job, input, record, current_text, pin)
   for age = 0, AGE_MAX do
     local past = find_past_value(pin, record, age)
     if not past then return "unknown" end
-    if not is_same_value(job, input, text, past.text) then return "changed" end
+    if not is_same_value(job, input, current_text, past.text) then return "changed" end
 
-    -- The job may have found this value expired, and so have seen the row as missing. Writing the
-    -- same value again is then a real change. The job does not track which keys that affects, so it
-    -- distrusts the whole input for the rest of the run.
+    -- With a deadline, equal values prove nothing. Say that a value expires, the job reads the key
+    -- and finds no row, and then the same value is written again. The file shows two equal values,
+    -- but for the job the row has come back. The job does not track which keys that affects, so no
+    -- record of this input gets the verdict "same" for the rest of the run.
     if past.has_deadline then input.may_differ_from_file = true end
 
     local precedes_record = past.offset < record.offset
@@ -105,11 +107,11 @@ end
 ---@param record table
 ---@return sediment.view.verdict
 function repeats.compare_value(job, input, record)
-  local text = record.value and input:read(record.key)
-  if not text then return "changed" end -- A deletion always counts.
+  local current_text = record.value and input:read(record.key)
+  if not current_text then return "changed" end -- A deletion always counts.
   local pin = input:uses_file() and input.kv.map:pin()
   if not pin then return "unknown" end
-  local verdict = compare_past_values(job, input, record, text, pin)
+  local verdict = compare_past_values(job, input, record, current_text, pin)
   pin:close()
   return verdict
 end

@@ -16,9 +16,10 @@ local function publish_mixed_group(view, key, cause)
   groups.publish(view, key, cause)
 end
 
--- Passes a key of the list CHANGED to all readers of the view. A reader that is already current
--- also gets that change from the view's record, but repeating a change is safe.
-local function pass_to_unfinished_readers(view, key, cause)
+-- Takes a key from the list CHANGED. If some reader of the view is yet to be rebuilt, the change is
+-- applied to all of its readers. A current reader also gets that change from the view's record, but
+-- repeating a change is safe.
+local function pass_change_to_readers(view, key, cause)
   local job = view.job
   if view.has_unfinished_reader then
     changes.apply(job, { input = job.inputs[view.name], key = key, cause = cause })
@@ -32,10 +33,12 @@ end
 ---@type table<string, fun(view: sediment.view, suffix: string, cause: sediment.view.cause)>
 local LIST_HANDLERS = {
   [memo.FAILED] = rows.retry,
-  [memo.ROW] = rows.apply_missed_deletion, -- A start may have skipped the record of a deletion.
-  [memo.FORMER] = rows.apply_missed_deletion, -- A repair may have ignored such a record.
+  -- ROW and FORMER are scanned for rows whose deletion the job has missed: ROW after a start that
+  -- has skipped records, and FORMER after a repair that has ignored them.
+  [memo.ROW] = rows.apply_missed_deletion,
+  [memo.FORMER] = rows.apply_missed_deletion,
   [memo.MIXED] = publish_mixed_group,
-  [memo.CHANGED] = pass_to_unfinished_readers,
+  [memo.CHANGED] = pass_change_to_readers,
 }
 
 local function handle_key(scan, suffix)
@@ -60,7 +63,7 @@ end
 local function publish_single_group(scan)
   local group_key = scan.prefix:sub(#memo.GROUP + 1)
   groups.publish(scan.view, group_key, scan.cause)
-  scans.advance(scan, nil)
+  scans.advance(scan, nil) -- nil says that the scan has reached its end.
 end
 
 --- Most scans cover a list. But if a commit has no room for a group, groups.publish_due adds a scan

@@ -20,7 +20,8 @@ local MIXED_TYPES = 'part %d has had numbers and numbers as text, but 7 and "7" 
 ---@field added integer keys of the view
 ---@field changed integer
 ---@field removed integer
----@field shapes? integer a bit for each length of the emitted keys, and each type of their parts
+---@field shapes? integer a set of bits that says which numbers of parts the emitted keys have had,
+--- and which parts have been numbers, or numbers as text
 ---@field warnings table<string, true> those that were given
 
 -- ---- beginning ----
@@ -47,7 +48,9 @@ function summary.begin_build(view)
   view.summary.is_open = true
 end
 
---- For a start without a new build. A build that release 0.7.0 has begun is not counted.
+--- Call it at a start that begins no new build. It loads the saved summary, if that is of the
+--- present script. Otherwise, as when release 0.7.0 has begun the build, the view gets an empty
+--- summary that is not open, so the rest of that build is not reported.
 ---@param view sediment.view
 function summary.load(view)
   local _, saved = pcall(view.job.decode, view.memo:get(memo.SUMMARY))
@@ -61,7 +64,7 @@ end
 ---@param view sediment.view
 function summary.begin_counting(view)
   view.call.lookup_counts = view.summary.joins
-  -- The ledger counts since it was last asked. What it has now is from changes, and is dropped.
+  -- Reading the ledger's counts resets them. So far they count changes, not visits of the pass.
   view.ledger:counts()
 end
 
@@ -99,8 +102,9 @@ function summary.line(name, counts)
   return LINE:format(name, counts.rows, text, counts.added, counts.changed, counts.removed)
 end
 
--- These warnings have the code `failing_row`, because store:job clears those from its statistics
--- when no row fails. With any other code, they would keep an alert firing.
+-- Gives a warning, unless the summary already lists it. Its code is `failing_row` even if no row
+-- fails, because store:job removes warnings with that code from its statistics when none does.
+-- With any other code, the warning would keep an alert firing.
 local function warn_once(view, text)
   local message, given = ("view %s: %s"):format(view.name, text), view.summary.warnings
   if not given[message] then view.job.run.notify(message, "warning", "failing_row") end
@@ -112,8 +116,8 @@ local function warn_of_empty_view(view)
   local lacks_format = counts.rows > 0 and not run.script.format
   local hint = lacks_format and "; the script has no format" or ""
   warn_once(view, "no row gave a result, so the view is empty" .. hint)
-  local has_only_failures = counts.idle == 0 and counts.failed >= math.max(counts.rows, 1)
-  -- The command takes its exit status from this.
+  local has_only_failures = counts.idle == 0 and counts.failed > 0 and counts.failed >= counts.rows
+  -- The command takes its exit status from `failed_view`.
   if has_only_failures then run.counts.failed_view = view.name end
 end
 
@@ -130,10 +134,11 @@ local function finish_build(view)
   counts.is_open = nil
   counts.failed = view.failure_count
   if not run.host.is_quiet then run.notify(summary.line(view.name, counts), "info") end
-  if view.job.loading.state == "mirroring" then return end -- The inputs still lack rows.
+  -- While a mirror is still loading an input, an empty view or a futile join suggests no mistake.
+  if view.job.loading.state == "mirroring" then return end
 
-  local has_had_rows = counts.rows + counts.removed > 0
-  if has_had_rows and view.out:count_keys() == 0 then warn_of_empty_view(view) end
+  local has_read_rows_or_removed_keys = counts.rows + counts.removed > 0
+  if has_read_rows_or_removed_keys and view.out:count_keys() == 0 then warn_of_empty_view(view) end
   warn_of_futile_joins(view)
 end
 
@@ -149,6 +154,8 @@ end
 ---@param view sediment.view
 function summary.save(view)
   local counts = view.summary
+  -- The ledger adds the shapes that it has seen to the saved ones. `part_with_mixed_types` is the
+  -- index of the first part that has been both a number and a number as text, or 0 if none has.
   local shapes, part_with_mixed_types, do_lengths_vary = view.ledger:shapes(counts.shapes)
   local has_new_shape = shapes ~= (counts.shapes or 0)
   if not (counts.is_open or has_new_shape) then return end

@@ -8,8 +8,9 @@ local scans = require "sediment.job.view.scans"
 
 local unfinished_readers = {}
 
--- Readers have results to update only after an earlier build. Each of these three conditions shows
--- that there was one.
+-- A reader that is yet to be rebuilt has results to update only if an earlier build has left some.
+-- That is possible if the views have once been complete, if an edit has replaced the script that
+-- built them, or if the job reads on from the positions of an earlier run.
 local function may_readers_have_results(job)
   return job.was_complete or job.edit ~= nil or job.has_resumed_positions
 end

@@ -25,7 +25,7 @@ local visit_outcome = {}
 ---@field failure_name string from failures.of_row or failures.of_group
 ---@field failure? string the error, if the call has failed
 ---@field loses_result boolean the new results lack one of the old ones
----@field loses_all_results? boolean the row loses a result, and has no own key left
+---@field loses_all_results? boolean the row loses a result, and is left with no key in the view
 
 -- ---- deciding ----
 
@@ -51,8 +51,8 @@ end
 -- Whether an earlier script's view, whose `from` was `old_input`, may be this view by an old name.
 local function may_be_renamed_view(view, old_input)
   if old_input == view.from.name then return true end
-  -- If this view reads another view, the edit may have renamed that one too. `old_input` is then no
-  -- longer an input of the job.
+  -- If this view reads an upstream view, the edit may have renamed both. `old_input` is then the
+  -- old name of the upstream view, which is no longer an input of the job.
   return view.call.reads_views and not view.job.inputs[old_input]
 end
 
@@ -164,8 +164,9 @@ local function for_edited_row(view, lost_facts)
   if view.has_groups and not view.call.failure then return "replace" end
 
   local visit = describe_row_visit(view, lost_facts)
-  -- The edit may still fail on a later row, so this row must not be removed yet. Once another pass
-  -- is requested, for_visit keeps the row.
+  -- A row keeps its last result until all rows were tried, since the edit may fail on a later one.
+  -- Requesting another pass achieves that: may_remove_results is then false, so for_visit returns
+  -- "keep".
   if visit.loses_all_results and not passes.has_tried_all_rows(view) then
     passes.request_next_pass(view)
   end
