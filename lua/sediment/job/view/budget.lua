@@ -1,7 +1,8 @@
 -- Limits how much the job writes in one commit, and how long it works without a pause.
 --
--- The run has two deadlines. At `pause_at` the present slice should end, so that records get their
--- turn. At `return_at`, which is never earlier, the timeout of the program's `job:run` passes.
+-- A run has two deadlines, on the clock `run.now()`. At `run.pause_at` the present slice should
+-- end, so that records get their turn. At `run.return_at`, which is never earlier, the timeout of
+-- the program's call of `job:run` passes.
 local RESTART = require("sediment.job.commit").RESTART
 local errors = require "sediment.base.errors"
 local schedule = require "sediment.job.commit.schedule"
@@ -21,7 +22,9 @@ local OVERTIME_S = 0.008
 function budget.is_full(job)
   if job.pending_bytes >= job.pending_bytes_max then return true end
   local is_building_new_views = not job.was_complete and job.busy_view ~= nil
-  return is_building_new_views and job.busy_view.out.writes:count_all() >= NEW_KEYS_MAX
+  if not is_building_new_views then return false end
+  local uncommitted_key_count = job.busy_view.out.writes:count_all()
+  return uncommitted_key_count >= NEW_KEYS_MAX
 end
 
 --- Commits if the commit is full. This can happen in the middle of a record. The committed position
@@ -62,8 +65,9 @@ function budget.end_run_if_late(job)
   job.pace()
   if run.now() < run.return_at then return end
   run.is_script_current = true -- The next run need not load the script again.
-  -- repair.lua keeps its progress in `options.trials`. The runner fills that option of the next run
-  -- from `run.trials`, so the progress would be lost without this copy.
+  -- Before a repair, repair.lua tries the script on each view's rows, and notes in `options.trials`
+  -- how far it has come. When a run ends, job/runner.lua overwrites `options.trials` with
+  -- `run.trials`. So only this copy lets the next run resume those trials.
   run.trials = run.options.trials
   errors.fail(RESTART, "the start of the views continues")
 end

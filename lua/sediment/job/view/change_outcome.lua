@@ -19,18 +19,22 @@ local change_outcome = {}
 ---@field is_update_of_joined_row boolean the record has written a row that the function looks up
 ---@field is_still_blamed boolean an earlier call for this row was blamed
 ---@field loses_result boolean the row has had a result, which this change removes
----@field is_before_pass boolean the next pass over the view has not begun
+---@field is_before_pass boolean a full pass over the view is due, but has not begun
 
----@param change sediment.view.failed_change
-local function is_blamed(change)
-  -- A row that fails on its own update, or on the deletion of a joined row, counts as bad data.
-  if not change.is_update_of_joined_row then return false end
-  if change.is_still_blamed then return true end
+-- Say that the function looks up each order's customer, and fails for an order. If that order was
+-- updated, or its customer deleted, the failure counts as bad data. But an update of the customer
+-- reaches orders that nobody has touched, so the edit may be at fault.
+---@param failed_change sediment.view.failed_change
+local function is_blamed(failed_change)
+  if not failed_change.is_update_of_joined_row then return false end
+  if failed_change.is_still_blamed then return true end
   -- The pass blames a failing row only if the row has a result to lose. If this change removes the
   -- result first, the pass will see only bad data. So the failure is blamed now (invariant 2).
-  return change.loses_result and change.is_before_pass
+  return failed_change.loses_result and failed_change.is_before_pass
 end
 
+-- If the change comes from a joined row, `change.list` is the prefix of the list of that joined
+-- row's dependents. The change is an update if the joined row still exists.
 local function is_update_of_joined_row(view, change)
   local joined_name, joined_key = memo.parse_dependents(change.list)
   if not (joined_name and view.with[joined_name]) then return false end
@@ -55,10 +59,10 @@ end
 local function counts_as_visit(view, change)
   if not (view.edit and change.cause == "tentative change") then return false end
   if view.call.failure then return true end
-  -- The call has succeeded. But it may have looked for a row in a view in which the edit has
-  -- failed, and found nothing.
-  local may_have_looked_in_view = view.call.reads_views and view.call.lookup_count > 0
-  return may_have_looked_in_view and failed_edit.is_in_view_or_earlier(view)
+  -- The call has succeeded, but a lookup may have missed a row that an upstream view lacks because
+  -- the edit has failed. To be safe, a failed edit in `view` or in any view before it counts.
+  local may_have_looked_upstream = view.call.reads_views and view.call.lookup_count > 0
+  return may_have_looked_upstream and failed_edit.is_in_view_or_earlier(view)
 end
 
 -- ---- writing ----
@@ -90,10 +94,13 @@ function change_outcome.handle(view, change, old_facts)
     if visit_outcome.for_row(view, old_facts) == "keep" then return "keep" end
   end
 
+  -- The results are replaced, so the lists of failures must match this call. `for_row` may have
+  -- updated those lists already, but updating them again does no harm.
   local is_surely_edited = view.edit and not view.edit.is_assumed
   if view.call.failure and is_surely_edited then
     list_failure_in_edited_view(view, change, old_facts)
   else
+    -- If the call has succeeded, `failure` is nil, and this ends the row's earlier failure.
     failures.set_bad_data(view, failures.of_row(change.id), view.call.failure)
   end
   return "replace"

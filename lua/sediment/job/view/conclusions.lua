@@ -18,13 +18,15 @@ local function is_any_awaited(job)
   if job.busy_view then return false end
   -- If a view has phases left although none is busy, the edit is holding it up.
   local has_unreported_failure = job.is_building and not job.failure
+  local has_just_loaded_inputs = job.loading.state == "catching up"
   local is_single_run = not job.run.options.follow
-  return has_unreported_failure or job.loading.state == "catching up" or is_single_run
+  return has_unreported_failure or has_just_loaded_inputs or is_single_run
 end
 
 local function new_rounds(job)
   local run = job.run
-  -- An extra round reads what the last view has written, so that a single run leaves no lag.
+  -- There is a round for each view in the longest chain. An extra round reads what the last view
+  -- has written, so that a single run leaves no lag.
   local round_count = job.plan.depth + 1
   return Rounds.new(round_count, {
     ends = function() return ends.of(run.source.topics) end,
@@ -36,7 +38,7 @@ end
 
 local function end_run_with_failure(job)
   commit.sync(job)
-  job.run.has_lasting_failure = true
+  job.run.has_lasting_failure = true -- The host must not retry the run.
   errors.fail("script", "%s", job.failure)
 end
 
@@ -44,11 +46,14 @@ local function conclude(job)
   local run = job.run
   schedule.commit(run) -- failed_edit.describe needs the committed lists of failures.
   job.rounds = nil
+  -- A commit updates the states of the views, so a view can be busy again by now. The edit has then
+  -- not failed yet, because its rebuild continues.
   job.failure = not job.busy_view and failed_edit.describe(job) or nil
 
-  -- The job's record says whether an edit has failed and whether the inputs are loaded. To save
-  -- either conclusion, the next commit must be made even without writes.
-  run.unsaved = job.failure ~= nil or job.loading.state ~= "done"
+  -- The job's record says whether an edit has failed and whether the inputs are loading. Read the
+  -- state of loading before `note_caught_up` changes it from "catching up" to "done".
+  local must_save_record = job.failure ~= nil or job.loading.state ~= "done"
+  run.unsaved = must_save_record -- If true, the next commit is made even without writes.
   job.loading:note_caught_up()
   schedule.commit(run)
 

@@ -4,9 +4,9 @@
 -- result then proves nothing. So the row keeps its old results, and joins the list DEFERRED, whose
 -- scan computes it again once that view is rebuilt.
 --
--- A change has one of two origins. If the row itself was written, `change.list` is nil. If a joined
--- row was written, it is the prefix of that row's list of dependents, from which
--- `memo.parse_dependents` gets the joined row's input and key.
+-- `memo.parse_dependents(change.list)` says where a change comes from. If an order is computed
+-- because its customer `ana` was written, it returns "customers" and "ana". It returns nil if the
+-- order itself was written, or if the scan of DEFERRED computes the order.
 local ledger = require "sediment.job.view.ledger"
 local memo = require "sediment.job.view.memo"
 local scans = require "sediment.job.view.scans"
@@ -15,11 +15,11 @@ local deferrals = {}
 
 --- What `must_defer` needs to know about the last call of the view's function.
 ---@class sediment.view.call_on_busy_view
----@field is_joined_row_deleted boolean the change is the deletion of a row that it has looked up
+---@field is_joined_row_deleted boolean the change is the deletion of a joined row
 ---@field has_failed boolean
 ---@field has_gap boolean a lookup may have missed a row that a busy view is yet to get
 ---@field has_results boolean
----@field reads_other_busy_view boolean it has read a busy view besides the one that has changed
+---@field reads_other_busy_view boolean the call has read a busy view besides the changed input
 
 ---@param call sediment.view.call_on_busy_view
 local function must_defer(call)
@@ -64,7 +64,8 @@ end
 ---@param change sediment.view.row_change
 ---@return boolean
 function deferrals.is_needed(view, change)
-  if not view.call.busy_views then return false end
+  local has_read_busy_view = view.call.busy_views ~= nil
+  if not has_read_busy_view then return false end
   local changed_input = memo.parse_dependents(change.list) or view.from.name
   return must_defer {
     is_joined_row_deleted = is_joined_row_deleted(view, change),
@@ -78,10 +79,10 @@ end
 ---@param view sediment.view
 ---@param change sediment.view.row_change
 function deferrals.add(view, change)
-  -- This names the list in the row's facts, so that its next results remove it from the list.
+  -- This names the list in the row's facts, so that the row leaves the list once it has new
+  -- results. A new entry begins as TENTATIVE, which `add_key` overwrites if the change is certain.
   view:add_to_list(memo.DEFERRED, change.id, memo.TENTATIVE)
-  -- This saves the cause of the change in the row's entry, and begins the scan.
-  scans.add_key(view, memo.DEFERRED, change.id, change.cause)
+  scans.add_key(view, memo.DEFERRED, change.id, change.cause) -- This also adds the scan.
 end
 
 return deferrals

@@ -2,9 +2,8 @@
 --
 -- The *extensions* are the features that 0.7.0 lacks: decimals, named amounts, `first` and `last`.
 -- That release runs a job only if each memo has the id of its view's topic under the key TOPIC.
--- While a memo may have keys of an extension, the id is under MARKED instead, followed by
--- " used" if the present script uses one. The only thing that 0.7.0 can then still do is a repair,
--- which checks no id.
+-- While a memo may have keys of an extension, this release saves the id under MARKED instead. 0.7.0
+-- then rejects the job, except for a repair, which checks no id.
 local memo = require "sediment.job.view.memo"
 local partitions = require "sediment.job.input.partitions"
 
@@ -16,13 +15,12 @@ local extensions = {}
 ---| "left over" # an earlier script has used one, and the present rebuild removes those keys
 ---| "used" # the script has used one since the last rebuild began
 
--- What follows the topic's id in the value of MARKED.
+-- The value of MARKED is the topic's id and one of these suffixes: "ID" or "ID used".
 local SUFFIXES = { ["left over"] = "", used = memo.USED }
 
 ---@param view sediment.view
 ---@return sediment.view.extensions
 function extensions.load(view)
-  -- The value is "ID" or "ID used".
   local id, suffix = (view.memo:get(memo.MARKED) or ""):match "(%S+)(.*)"
   if not id then return "none" end
   -- This release never writes both keys, but a repair by 0.7.0 adds TOPIC. That repair uses no
@@ -51,7 +49,8 @@ local function save(view, state)
   local id = partitions.topic_id(view.out.target.topic)
   if state == "none" then
     view.memo:set(memo.TOPIC, id)
-    if view.extensions ~= "none" then view.memo:set(memo.MARKED, nil) end
+    local was_marked = view.extensions ~= "none"
+    if was_marked then view.memo:set(memo.MARKED, nil) end
   else
     view.memo:set(memo.TOPIC, nil)
     view.memo:set(memo.MARKED, id .. SUFFIXES[state])

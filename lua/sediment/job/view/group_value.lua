@@ -15,7 +15,7 @@ local function reduce(view, key, list)
   local text
   local failure = view.call:try(function()
     local value = view.reduce(view.job.decode(list), key)
-    local is_null = type(value) == "userdata"
+    local is_null = type(value) == "userdata" -- as cjson.null is
     if value ~= nil and not is_null then text = view.job.encode(value) end
     if #key + #(text or "") > view.value_bytes_max then error("the result is too large", 0) end
   end)
@@ -30,12 +30,14 @@ local function collect_members(view, key)
   local list = "[" .. table.concat(values, ",") .. "]"
   if not view.reduce then return list, nil end
   local text, failure = reduce(view, key, list)
-  -- readiness.lua needs to know that the view may be empty on purpose.
-  if not (text or failure) then view.has_idle_change = true end
+  -- An idle `reduce` shows readiness.lua that the view may be empty on purpose.
+  local is_idle = not (text or failure)
+  if is_idle then view.has_idle_change = true end
   return text, failure
 end
 
--- In the total of a `collect`, `count` is the number of values, and the sum is their size in bytes.
+-- A total has a `count`, and a sum in the two parts `high` and `low`. For a `collect`, those are
+-- the number of the group's values, and their size in bytes.
 local function value_of_collect(view, key, total)
   local bytes, bytes_max = total.high * 2 ^ 32 + total.low, view.value_bytes_max - #key
   if total.count > VALUES_MAX or bytes > bytes_max then
@@ -58,19 +60,20 @@ function group_value.compute(view, key)
   return sum_value.compute(view, key, total)
 end
 
---- For the check before a repair. Calls `reduce` with the values of one row, and returns that
---- failure only if `reduce` also fails with all values that the memo has for the group. One failure
---- alone proves nothing: the row may have too few values, or the memo may be corrupt.
+--- For repair.lua, which checks that a repair would not empty the view. Calls `reduce` with the
+--- values of one row and, if that fails, with all values that the memo has for the group. If both
+--- calls fail, it returns the first failure. One failure alone proves nothing: the row may have too
+--- few values, or the memo may be corrupt.
 ---@param view sediment.view
 ---@param key string
 ---@param values string those of one row, as JSON, separated by commas
 ---@return string?
 function group_value.try_reduce(view, key, values)
-  local _, failure = reduce(view, key, "[" .. values .. "]")
-  if not failure then return nil end
+  local _, row_failure = reduce(view, key, "[" .. values .. "]")
+  if not row_failure then return nil end
   local _, group_failure = collect_members(view, key)
   if not group_failure then return nil end
-  return failure
+  return row_failure
 end
 
 return group_value

@@ -17,6 +17,7 @@ local function try_lock(store, name)
   return errors.unless("busy", core.checkpoint_open, store, name)
 end
 
+-- The zero byte keeps this lock's name apart from the names of all consumer groups.
 local function try_request_lock(options)
   return try_lock(options.store, "\0yield " .. options.group)
 end
@@ -39,7 +40,9 @@ local function may_end_failure(script, options)
   local status = group and job_commit.view_status(group.offsets)
   local has_failed_edit = status and status.rejected
   if not has_failed_edit then return false end
-  return assert(status).code ~= script.plan.digest or options.from == "earliest"
+  local failed_digest = assert(status).code
+  local is_repair = options.from == "earliest"
+  return failed_digest ~= script.plan.digest or is_repair
 end
 
 --- For the command. Waits for the consumer group's lock, but only until the timeout, and only while

@@ -40,7 +40,7 @@ local function has_rounded_number(text)
   return passes_cheap_test and text:find "%d%.%d+e%+1[45]" ~= nil
 end
 
--- Converts a part of a key that is no tuple.
+-- Converts a part of a key that is no tuple. `core.key` returns the text of an integer.
 local function to_text(part)
   if type(part) ~= "string" then return core.key(part) or fail(BAD_TEXT, check.shown(part)) end
   if has_rounded_number(part) then fail(ROUNDED, part) end
@@ -54,7 +54,8 @@ local function to_tuple_part(part) return tuple.part(part) or fail(BAD_PART, che
 local function list_to_key(parts)
   for i, part in pairs(parts) do
     local follows_nil = type(i) == "number" and i > 1 and parts[i - 1] == nil
-    if follows_nil or type(part) == "userdata" then return nil end
+    local is_null = type(part) == "userdata"
+    if follows_nil or is_null then return nil end
   end
   return tuple.bytes(parts) or fail(BAD_TEXT, check.shown(parts))
 end
@@ -64,6 +65,8 @@ end
 local function rules_of(view)
   local rules = { text = to_text, part = to_tuple_part, list = list_to_key }
 
+  -- Each amount becomes a word: "1250" for a plain integer, or "1250/2net" for the amount 12.50
+  -- with two decimals and the name "net".
   function rules.amount(given)
     local words = amounts.to_words(given, view.decimals)
     local has_decimals_or_name = words:find("/", 1, true)
@@ -99,8 +102,8 @@ function ledger.has_results(view)
   return has_own_key or next(memo.result_keys(facts)) ~= nil
 end
 
--- The ledger cannot read a memo that has no current file. So this reads the row's old facts and the
--- row's values in the memo's lists, and passes both to the ledger.
+-- The ledger cannot read a memo that has no current file. So this reads for it the row's old facts,
+-- and the row's value in each list that those name, such as what the row has given to a `collect`.
 local function replace_with_old_facts(view, publish_in)
   local id = view.call.id
   local old_facts, old_values = view:saved_facts(id), {}
@@ -110,7 +113,7 @@ end
 
 -- Returns the bytes that it has added to the commit, or nil if the row's facts are corrupt.
 local function replace(view, publish_in)
-  if view.is_blank then return view.closures.add(publish_in) end
+  if view.is_blank then return view.closures.add(publish_in) end -- No row has old results.
   local bytes, reason = view.closures.replace(publish_in, view.memo.kv.source)
   if reason == "unreadable" then return replace_with_old_facts(view, publish_in) end
   return bytes

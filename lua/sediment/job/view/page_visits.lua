@@ -3,6 +3,9 @@
 -- Most visits neither fail nor lose a result, so they need none of the rules of visit_outcome.lua,
 -- and the ledger stores their results at once. The loop stops at the first row that does need those
 -- rules, and leaves the results of that row to its caller.
+--
+-- A page has a row's key at an odd index, and its value at the next index. The value is false if
+-- the page omits it, as it does for an expiring row.
 local failures = require "sediment.job.view.failures"
 local ledger = require "sediment.job.view.ledger"
 local memo = require "sediment.job.view.memo"
@@ -12,16 +15,18 @@ local page_visits = {}
 local PUBLISH_IN_PASS = ledger.PUBLISH_IN_PASS
 
 --- Whether the fast path can begin at a row. It needs the row's value in the page. It does not
---- support deferred changes, formats that fetch schemas, or a view whose kind was edited.
+--- support a view whose kind was edited, an input whose rows can be decoded only after fetching a
+--- schema, or a view with deferred changes.
 ---@param view sediment.view
 ---@param page sediment.view.page
 ---@param first integer the index of the row's key
 ---@return boolean
 function page_visits.can_begin(view, page, first)
-  local has_value = page[first + 1] ~= false -- A page omits some values, such as expiring ones.
+  local has_value = page[first + 1] ~= false
   local has_new_kind = view.last_build and view.last_build.kind ~= view.kind
   local fetches_schemas = view.from.format and view.from.format.fetch
-  return has_value and not (has_new_kind or fetches_schemas or view.scans[memo.DEFERRED])
+  local has_deferred_changes = view.scans[memo.DEFERRED] ~= nil
+  return has_value and not (has_new_kind or fetches_schemas or has_deferred_changes)
 end
 
 local function has_listed_failure(view, id)
@@ -40,11 +45,13 @@ local function visit_rows(view, page, first, length)
   for i = first, length, 2 do
     call.page_index = i -- page_visits.visit needs this index even if the function raises.
     call_row(page[i], page[i + 1])
-    -- A lookup has raised an error of the store, which the view's function has caught.
-    -- `call:protect` raises that error again once this loop returns.
+    -- If the view's function has caught an error of the store in a lookup, its results are invalid.
+    -- The `call:protect` in page_visits.visit raises that error again once this loop returns.
     if call.store_failure then return "left to caller" end
 
-    local added_bytes -- It stays nil if the results were not stored.
+    -- This stays nil if the results are not stored: the row has a listed failure to end, or the
+    -- ledger declines because the row may lose a result or the memo cannot be read.
+    local added_bytes
     if is_blank then
       added_bytes = add(PUBLISH_IN_PASS)
     elseif not (has_failures and has_listed_failure(view, page[i])) then
@@ -64,7 +71,7 @@ end
 ---@param view sediment.view
 ---@param page sediment.view.page
 ---@param first integer
----@param length integer
+---@param length integer of the page, which is twice the number of its rows
 ---@return integer last the index of the last row that it has visited
 ---@return "stored"|"left to caller" what became of that row's results
 function page_visits.visit(view, page, first, length)

@@ -2,7 +2,11 @@
 -- them.
 --
 -- Each function takes one slice of its phase. `after` is the key at which the previous slice has
--- ended, or nil for the first slice. It returns where this slice has ended, or nil at the end.
+-- ended, or nil for the first slice. The function returns where this slice has ended, or nil at the
+-- end of the phase.
+--
+-- A phase goes through a *range*: the keys of the table `kv` that begin with `prefix`. Its callback
+-- gets each key without that prefix. To save time, keys that the table `except` has may be skipped.
 local groups = require "sediment.job.view.groups"
 local memo = require "sediment.job.view.memo"
 local pages = require "sediment.job.view.pages"
@@ -63,7 +67,8 @@ local function clear_memo_key(view, key)
   if not must_stay then view.memo:set(key, nil) end
 end
 
--- Adds the facts that a key of the memo had to the list FORMER, unless they are corrupt.
+-- `text` is the value that `key` had in the memo. If it is a row's facts, and is not corrupt, this
+-- adds it to the list FORMER.
 local function keep_as_former_facts(view, key, text)
   local has_facts = memo.has_prefix(key, memo.ROW) or memo.has_prefix(key, memo.FORMER)
   if not has_facts then return end
@@ -80,6 +85,7 @@ local function readers_need_old_facts(view) return view.job.edit and view.has_un
 function phases.memo(view, after)
   return visit_keys(view, { kv = view.memo.kv, prefix = "", after = after }, function(_, key)
     local text = view.memo:get(key)
+    -- Clear the key first, because it may be the very key of FORMER that is then written.
     clear_memo_key(view, key)
     if readers_need_old_facts(view) then keep_as_former_facts(view, key, text) end
   end)

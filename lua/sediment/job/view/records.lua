@@ -15,8 +15,8 @@ local records = {}
 
 local NEVER = math.huge -- an offset that no record reaches
 
---- What the job knows of the partition that some records come from. Three offsets each divide that
---- partition in two, and are the first offset of its right part. They can be in any order:
+--- What the job knows of the partition that some records come from. Each line below divides the
+--- partition at one offset, which belongs to the right part. The three offsets are independent:
 ---
 ---   |--- own writes, or checked ---| first_outside_offset |---- may be outside writes ----->
 ---   |--- passed to the readers ----| first_change_offset  |----- yet to be passed on ------>
@@ -29,7 +29,8 @@ local NEVER = math.huge -- an offset that no record reaches
 ---@field first_change_offset number NEVER unless the topic is an input
 ---@field first_visit_offset number NEVER unless the topic is a view. A reader ignores the records
 --- of visits until its own pass begins (invariant 4)
----@field compares_values boolean a record that repeats its row's value is no change
+---@field compares_values boolean the job checks whether a record only repeats its row's value, and
+--- then ignores it
 
 ---@return sediment.view.origin
 local function describe_origin(job, topic, p)
@@ -58,21 +59,25 @@ end
 local function undo_outside_write(view, record)
   view.handled_output:note(record.partition, record.offset)
   view.job.must_flush_views = true -- The record must be durable before a position passes it.
+  -- A repair that is still emptying the memo ignores changes. It checks all keys later, and so does
+  -- a full pass that is yet to begin.
   local will_rebuild_check_key = view.state.ignores_changes or passes.is_before_full_pass(view)
   if record.key and not will_rebuild_check_key then strays.reconcile_key(view, record.key) end
 end
 
 local function apply_change(job, origin, record)
   local input = origin.input
+  -- If a key was written twice, the job may have read the newest row at the first record already.
   if not record.key or repeats.has_read_row(input, record) then return end
   repeats.note_read(input, record)
 
   local verdict = origin.compares_values and repeats.compare_value(job, input, record) or "changed"
   if verdict == "same" then return end
+  local may_be_repeat = verdict == "unknown" -- The row's earlier value could not be compared.
   changes.apply(job, {
     input = input,
     key = record.key,
-    cause = verdict == "unknown" and "tentative change" or "change",
+    cause = may_be_repeat and "tentative change" or "change",
     may_be_visit = record.offset >= origin.first_visit_offset,
   })
 end
@@ -83,14 +88,16 @@ end
 ---@param first integer
 ---@param last integer
 ---@param topic string
----@param p integer
+---@param p integer the partition
 ---@return integer next the index of the first record that it has not handled
 function records.handle(job, buffer, first, last, topic, p)
   budget.make_room(job)
   local origin, last_offset = describe_origin(job, topic, p), buffer:offset(last)
   local view = origin.view
-  if view and errors.must(view.handled_output.topic:latest(p)) > last_offset + 1 then
-    job.has_unread_view_records = true -- work.lua then takes no slice in this step.
+  if view then
+    local log_end = errors.must(view.handled_output.topic:latest(p))
+    -- work.lua takes no slice in a step that leaves some of a view's records unread.
+    if log_end > last_offset + 1 then job.has_unread_view_records = true end
   end
   local first_needed_offset = math.min(origin.first_outside_offset, origin.first_change_offset)
   if last_offset < first_needed_offset then return last + 1 end

@@ -4,19 +4,19 @@
 -- commits, and finishes the scans that those records have caused. What one round writes to a view
 -- is the input of the next, so there is a round for each view in the longest chain.
 
---- How the job itself, or a standby, observes the progress.
+--- How the caller observes the job's progress. The caller is the job itself, or a standby.
 ---@class sediment.view.observer
----@field ends fun(): sediment.job.offsets? of the inputs and the views
----@field has_reached fun(goal: sediment.job.offsets): boolean
----@field commit function
+---@field ends fun(): sediment.job.offsets? the present ends of the inputs and the views
+---@field has_reached fun(goal: sediment.job.offsets): boolean whether the job has read up to there
+---@field commit function commits what the job has read, if the caller is the job
 ---@field status fun(): sediment.view.status? of the last commit; nil during a rebuild
----@field ends_at_consistent_commit? boolean one such commit is enough, since it has brought all
---- views up to date; the job may still have its own writes to read
+---@field ends_at_consistent_commit? boolean skip the remaining rounds once a round ends with a
+--- consistent commit. All views are then up to date, though the job may have its own writes to read
 
 ---@class sediment.view.rounds
 ---@field observer sediment.view.observer
----@field left integer
----@field goal? sediment.job.offsets of the current round
+---@field left integer how many rounds have yet to end
+---@field goal? sediment.job.offsets the ends that the topics had when the current round began
 ---@field goal_serial? integer of a commit that has all records up to that goal
 local Rounds = {}
 Rounds.__index = Rounds
@@ -33,10 +33,9 @@ local function has_reached_goal(self)
   return self.goal and observer.status() and observer.has_reached(self.goal)
 end
 
--- A status has the field `pending` while any scan is unfinished. That is the serial of the commit
--- whose records have caused the oldest one.
+-- Whether a scan is unfinished that was added by the commit `serial`, or by an earlier commit.
 local function has_scan_up_to(status, serial)
-  local oldest_scan_serial = status.pending
+  local oldest_scan_serial = status.pending -- nil if no scan is unfinished
   return oldest_scan_serial and oldest_scan_serial <= serial
 end
 
@@ -49,7 +48,7 @@ local function advance_round(self)
   local is_goal_committed = self.goal_serial ~= nil
   if not is_goal_committed then observer.commit() end
   local status = observer.status()
-  if not status then return nil end
+  if not status then return nil end -- The commit can have resumed a rebuild.
   if not is_goal_committed then self.goal_serial = status.serial end
 
   if has_scan_up_to(status, self.goal_serial) then return nil end

@@ -13,27 +13,27 @@ local strays = {}
 ---@param view sediment.view
 ---@param key string
 function strays.reconcile_key(view, key)
-  blank.finish(view) -- The following steps read the memo.
-  if view.has_groups then return groups.touch(view, key) end
+  blank.finish(view) -- A view cannot stay blank, since the following steps read its memo.
+  if view.has_groups then return groups.touch(view, key) end -- The next commit publishes the group.
   if view.kind == "map" then return rows.visit_outside_pass(view, key) end
   if view:accounts_for(key) then
     local id = tuple.last(key) -- An index appends the row's id to each key.
     return rows.visit_outside_pass(view, id)
   end
-  if visit_outcome.for_removal(view) == "replace" then view.out:set(key, nil) end
+  local may_remove_now = visit_outcome.for_removal(view) == "replace"
+  if may_remove_now then view.out:set(key, nil) end
 end
 
 --- For a pass. Takes back a row's results if the input no longer has it.
----
---- After an edit, a row can be missing for two reasons. If a user has deleted it, its results must
---- go at once, and `apply_missed_deletion` removes them. But if the edit has changed the view's
---- `from`, or `from` is another view, the edit may be at fault. That function then does nothing,
---- and the visit decides whether the results stay. Without an edit, the visit simply removes them.
 ---@param view sediment.view
 ---@param id string
 function strays.remove_deleted_row(view, id)
   if view.from:read(id) then return end
+  -- After an edit, a visit may keep old results, but a row that a user has deleted must go at once.
+  -- So this removes the results first. It does nothing without an edit, or if the edit may be why
+  -- the row is missing: the view has a new `from`, or `from` is another view.
   rows.apply_missed_deletion(view, id)
+  -- The visit removes any results that are left, unless the rules for an edit keep them.
   rows.visit_in_pass(view, id)
 end
 

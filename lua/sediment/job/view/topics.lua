@@ -21,9 +21,10 @@ local function check_retention(options, name, topic)
   local has_none, message, code = retention.check_none(name, topic)
   if has_none then return end
   -- If someone has set a retention under a running job, the job retries until that is undone.
+  -- `transient.note` marks a message as that of a failure to retry.
   local has_run_before = options.counts ~= nil -- Each run passes its counts on to the next.
-  local is_transient = code == "policy" and has_run_before
-  if is_transient then transient.note(assert(message)) end
+  local has_retention = code == "policy" -- With any other code, the config could not be read.
+  if has_retention and has_run_before then transient.note(assert(message)) end
   errors.fail(assert(code), "%s", message)
 end
 
@@ -35,14 +36,16 @@ end
 local function check_memo(options, name)
   local topic = find_topic(options, name)
   if not topic then return end
-  internal_topics.prepare_state(options.store, name) -- This exempts it from a default policy.
+  -- This exempts a memo that is still unused from the store's default policy script, which could
+  -- otherwise count as a retention.
+  internal_topics.prepare_state(options.store, name)
   check_retention(options, name, topic)
 end
 
 -- A missing input is a transient failure, so a job that follows its topics waits for it.
 local function check_existing_topics(script, options)
   local missing_input
-  for _, name in ipairs(script.reads) do -- It has the inputs and the views.
+  for _, name in ipairs(script.reads) do -- the names of the inputs and the views
     local is_view = script.views[name] ~= nil
     if is_view then check_memo(options, name .. memo.SUFFIX) end
     local topic = find_topic(options, name)
@@ -59,7 +62,7 @@ end
 local function create_views(script, store)
   for name in pairs(script.views) do
     if not store:topic(name) then must(store:kv(name)):close() end -- Opening a table creates it.
-    internal_topics.prepare_state(store, name .. memo.SUFFIX)
+    internal_topics.prepare_state(store, name .. memo.SUFFIX) -- This creates a missing memo.
   end
 end
 
@@ -71,7 +74,7 @@ function topics.sweep_expired(script, options)
   for _, name in ipairs(script.reads) do
     local topic = must(options.store:topic(name))
     if must(topic:config())["key.expiry"] then
-      local _, failure = core.sweep(options.store) -- This covers all topics.
+      local _, failure = core.sweep(options.store) -- One sweep covers all topics of the store.
       return failure
     end
   end

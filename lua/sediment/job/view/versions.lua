@@ -2,12 +2,12 @@
 --
 --   VERSION   the script, the logs and the consumer group with which the last rebuild *began*
 --   COMPLETE  the kind, the script and `from` with which the last rebuild *ended*
---   MODULES   the full digest of that script, if it has modules
+--   MODULES   the full digest of the script in COMPLETE, if it has modules
 --
--- A script's digest has two parts: a digest of its text, and a digest of the modules
--- that it requires. Release 0.7.0 computes only the first part, and would mistake a longer digest
--- for an edit. So once a rebuild has ended, VERSION and COMPLETE have only the first part, and
--- MODULES has both.
+-- A script's full digest, `plan.digest`, joins two parts: `plan.text_digest` for its text, and
+-- `plan.modules` for the modules that it requires, if any. Release 0.7.0 computes only the first
+-- part, and would mistake a longer digest for an edit. So once a rebuild has ended, VERSION and
+-- COMPLETE have only the first part, and MODULES has both.
 local check = require "sediment.base.check"
 local core = require "sediment.core"
 local memo = require "sediment.job.view.memo"
@@ -26,8 +26,8 @@ local OTHER_GROUP = "group %s last built view '%s'; only one job should have it"
 
 ---@class sediment.view.build
 ---@field kind string
----@field digest string as in a version
----@field saved_digest string as COMPLETE has it
+---@field digest string the script's, with its modules if they are known
+---@field saved_digest string as COMPLETE has it, without the part from MODULES
 ---@field from string
 
 -- ---- reading ----
@@ -95,6 +95,7 @@ function versions.find_rebuild_reason(view)
   if is_other_group then return "another group has built the views" end
   if version.digest ~= job.plan.digest then return "the script has changed" end
   if version.logs ~= digest_of_logs(job) then return versions.NEW_LOGS end
+  -- Equal digests rule out an edit only if the script has a file or a `schema` to be digested.
   if job.plan.can_detect_edits then return nil end
   return "a script without a file or a schema may have changed"
 end
@@ -131,7 +132,7 @@ function versions.complete(view)
   local has_or_had_modules = plan.modules or view.memo:get(memo.MODULES)
   if not has_or_had_modules then return end
 
-  view.memo:set(memo.MODULES, plan.modules and plan.digest)
+  view.memo:set(memo.MODULES, plan.modules and plan.digest) -- Without modules, this deletes it.
   -- The digest in VERSION is shortened too, for release 0.7.0.
   local version = view.memo:get(memo.VERSION)
   local without_modules = version and version:gsub("^%S+", plan.text_digest)

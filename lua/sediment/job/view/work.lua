@@ -25,11 +25,13 @@ local POLL_MS = 250
 
 local function take_rebuild_slice(job)
   local view = job.busy_view
-  if rebuild.take_slice(view) == "more" then return end
+  local has_ended_phase = rebuild.take_slice(view) == "end of phase"
+  if not has_ended_phase then return end
   states.update(job)
   if not job.is_building then rebuild.finish(job) end
   -- The commit that makes a view current must also say whether its inputs are still loading.
-  if not view.phases then job.loading:poll() end
+  local is_current = not view.phases
+  if is_current then job.loading:poll() end
   commit_now(job.run)
 end
 
@@ -38,7 +40,7 @@ local function needs_commit_first(scan)
   -- A scan sees only the committed keys of its list.
   if scan.awaited_serial > view.job.run.storage.serial then return true end
   if scan.prefix ~= memo.CHANGED then return false end
-  -- The scan of CHANGED calls the view's readers, and those see only its committed rows.
+  -- The scan of CHANGED calls the view's readers, and those see only the view's committed rows.
   local has_unpublished_groups = next(view.group_causes) ~= nil
   return view.out.writes:count() > 0 or has_unpublished_groups
 end
@@ -46,8 +48,8 @@ end
 local function take_scan_slice(job, scan)
   local run = job.run
   if needs_commit_first(scan) then commit_now(run) end
-  -- Each record can add keys to the list CHANGED, so its scan must not fall behind. A slice usually
-  -- ends at `pause_at`, but this one gets all the time until the job must return to its host.
+  -- A slice usually ends at `pause_at`, but a slice of CHANGED may last until the job must return
+  -- to its host. Each record can add keys to that list, so shorter slices could fall behind.
   if scan.prefix == memo.CHANGED then run.pause_at = run.return_at end
   schedule_commit(run) -- take_slice has scheduled one, but commit_now may have cleared that.
   scan.turn = job.slice_count
@@ -71,6 +73,7 @@ end
 
 -- ---- polls ----
 
+-- The first poll of each run calls this (invariant 6).
 local function retry_failures(job)
   for _, view in ipairs(job.views) do changes.retry_failures(view) end
   if job.pending_bytes > 0 then schedule_commit(job.run) end
@@ -110,11 +113,14 @@ function work.end_step(job, step)
   if states.has_work(job) and not job.has_unread_view_records then take_slice(job) end
   job.has_unread_view_records = false -- records.lua finds that out anew in each step.
 
+  -- With no record left to read, one more commit can make the views consistent if they are not.
   if not step.has_read then commit.request_if_inconsistent(job) end
-  commit.schedule_writes(job)
+  commit.schedule_writes(job) -- This sets the time of a commit that has writes.
 
   local has_caught_up = conclusions.advance(job) == "caught up"
-  return not has_caught_up or job.busy_view ~= nil
+  -- The commits in `advance` can have made a view busy again.
+  local is_done = has_caught_up and job.busy_view == nil
+  return not is_done
 end
 
 return work
