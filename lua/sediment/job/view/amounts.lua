@@ -1,5 +1,5 @@
--- Converts the amounts of `sum`. The memo holds each as an integer number of *units*, which are its
--- last decimal place: with `decimals = 2`, the amount 12.5 has 1250 units.
+-- Converts the amounts of `sum`. The memo holds each amount as an integer number of *units*. With
+-- `decimals = 2`, a unit is 0.01, so the amount 12.5 has 1250 units.
 local check = require "sediment.base.check"
 
 local amounts = {}
@@ -7,7 +7,7 @@ local amounts = {}
 local abs, floor = math.abs, math.floor
 
 local EXACT_INTEGER_LIMIT = 2 ^ 53
-local DIGITS_MAX = 15 -- of an amount with decimals, including those
+local DIGITS_MAX = 15 -- before and after the point together, in a view with decimals
 local NAME_BYTES_MAX = 64
 
 local BAD_INTEGER = "emit: an integer below 2^53 expected as the amount, got %s"
@@ -29,7 +29,8 @@ local function parse_exponent(text)
 end
 
 -- Moves the decimal point within the digits, so that no float is involved. Returns nil unless the
--- text is a whole number of units.
+-- text is a whole number of units. With two decimals, the point of "12.5" moves to position 4, so
+-- the digits "125" are padded to "1250". In "12.505", the last 5 is smaller than a unit.
 local function units_of_text(text, decimals)
   local sign, whole, fraction, rest = text:match "^([+-]?)(%d*)%.?(%d*)(.*)"
   local digits, exponent = whole .. fraction, parse_exponent(rest)
@@ -42,21 +43,26 @@ local function units_of_text(text, decimals)
   return tonumber(sign .. "0" .. digits:sub(1, point_position) .. padding)
 end
 
--- Rounds to the nearest unit only if the distance looks like the error of float arithmetic.
--- Otherwise it returns nil.
+-- Returns the nearest number of units, if the distance to it looks like the error of float
+-- arithmetic. Otherwise it returns nil. Both `scaled` and `distance` are measured in units.
 local function units_of_number(number, decimals)
   local scaled = number * 10 ^ decimals
   local units = scaled % 1 == 0 and scaled or floor(scaled + 0.5)
   local distance = abs(scaled - units)
 
-  -- The error of a product is relative to its size, as in 1.1 * 3 = 3.3000000000000003.
-  if distance <= math.min(abs(scaled) * 1e-15, 0.125) then return units end
+  -- The error of a product is relative to its size, as in 1.1 * 3 = 3.3000000000000003. The limit
+  -- of 1/8 unit keeps a real fraction of a large number, as in 400000000000000.25, from passing.
+  local product_error_max = math.min(abs(scaled) * 1e-15, 0.125)
+  if distance <= product_error_max then return units end
 
-  -- A subtraction can leave a larger error, as in 1000.1 - 1000 = 0.10000000000002274. Such a
-  -- result has many digits, unlike a real amount that is just too small, such as 1e-7.
+  -- A subtraction can leave a larger error, as in 1000.1 - 1000 = 0.10000000000002274. A view with
+  -- decimals accepts that too, up to a negligible 1/10000 unit.
   if decimals == 0 or distance > 1e-4 then return nil end
-  local has_many_digits = tonumber(("%.11g"):format(number)) ~= number
-  return has_many_digits and units or nil
+
+  -- A real amount such as 1e-7 is just as close to a whole unit, and must be rejected. But it has
+  -- few significant digits, whereas the error of a subtraction leaves many.
+  local has_over_11_digits = tonumber(("%.11g"):format(number)) ~= number
+  return has_over_11_digits and units or nil
 end
 
 local function advice_for(amount, decimals)
@@ -95,10 +101,10 @@ end
 
 -- ---- from units to words ----
 --
--- A row's facts store each amount as a *word*: its units, followed by the view's `decimals` and the
--- amount's name if it has either.
+-- A row's facts store each amount as a *word*, which begins with its units. If the view has
+-- decimals or the amount has a name, a slash follows, then the number of decimals and any name.
 
--- A null or an empty text is no amount.
+-- An empty text is no amount, and neither is JSON's null, which is a userdata.
 local function is_missing(amount) return amount == "" or type(amount) == "userdata" end
 
 -- Returns "1250 " for a plain integer. With two decimals and the name "net", it is "1250/2net ".

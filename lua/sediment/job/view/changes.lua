@@ -23,7 +23,8 @@ local LIST_KEYS_MAX = 100 -- The rest of a list is left to a scan, so that recor
 
 -- Calls `handle` for each key of a short list, and leaves a long one to a scan.
 local function handle_list(view, prefix, cause, handle)
-  -- A running scan may be beyond some of the affected rows, so this schedules its second run.
+  -- If the list has a scan already, that scan gets this change too. It may have passed some of the
+  -- affected rows, in which case `scans.add` makes it run a second time.
   if view.scans[prefix] then return scans.add(view, prefix, cause) end
   local count = 0
   for suffix in view.memo:range(prefix) do
@@ -35,10 +36,11 @@ local function handle_list(view, prefix, cause, handle)
   end
 end
 
---- Call it at each start (invariant 6). A pass that is yet to visit the rows retries them itself.
+--- Computes the view's failing rows and groups again. Call it at each start (invariant 6).
 ---@param view sediment.view
 function changes.retry_failures(view)
-  if passes.is_before_full_pass(view) or passes.is_repairing(view) then return end
+  local will_pass_retry_them = passes.is_before_full_pass(view) or passes.is_repairing(view)
+  if will_pass_retry_them then return end
   handle_list(view, memo.FAILED, "change", rows.retry)
 end
 
@@ -51,7 +53,8 @@ end
 ---@param change sediment.view.input_change
 function changes.apply_to_view(view, change)
   local input, key = change.input, change.key
-  if view.is_blank then blank.finish(view) end -- A change reads the memo, as a blank view cannot.
+  -- A blank view never reads its memo, but a change has to. So the view stops being blank.
+  if view.is_blank then blank.finish(view) end
   if view.from == input then rows.change(view, { id = key, cause = change.cause }) end
   if not view.with[input.name] then return end
 
@@ -65,11 +68,12 @@ end
 
 -- Whether the view's pass will cover the change anyway.
 local function is_left_to_pass(view, change)
-  -- A blank view that has visited no row yet will read the row's new value in its pass.
-  if view.is_blank and not blank.is_filling(view) then return true end
-  -- So will a repair that is still emptying the memo.
-  if view.state.ignores_changes then return true end
-  return change.may_be_visit and passes.is_before_full_pass(view) -- invariant 4
+  -- In these two cases the pass has visited no row yet, so it will read the key's new value.
+  local is_before_first_visit = view.is_blank and not blank.is_filling(view)
+  local is_repair_emptying_memo = view.state.ignores_changes
+  if is_before_first_visit or is_repair_emptying_memo then return true end
+  -- Until its own pass begins, a view ignores what an upstream view's visits write (invariant 4).
+  return change.may_be_visit and passes.is_before_full_pass(view)
 end
 
 --- Updates all views that read the input.

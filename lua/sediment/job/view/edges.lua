@@ -12,10 +12,11 @@ local edges = {}
 ---@class sediment.view.edge_cache
 ---@field first table<string, { key?: string }> by prefix
 ---@field last table<string, { key?: string }>
----@field changed table<string, table<string, true>> by prefix: the keys that may differ from `kv`
+---@field changed table<string, table<string, true>> by prefix: the keys whose rows may differ
+--- between the snapshot and the input's current table
 
--- Returns the table's first or last key with that prefix. If the input has a snapshot, this skips
--- the keys that the snapshot lacks.
+-- Returns the table's first or last key with that prefix. If the input has a snapshot, `input:read`
+-- reads from it, so this skips the keys that the snapshot lacks.
 local function find_in_table(input, prefix, edge)
   for key in input.kv:range { prefix = prefix, reverse = edge == "last" } do
     if input:read(key) then return key end

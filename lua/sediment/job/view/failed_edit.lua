@@ -21,6 +21,9 @@ end
 --  * the view is empty, because failed changes have removed its results; or
 --  * some group fails, and either the view is empty or all groups fail; or
 --  * no group fails, but all rows do.
+--
+-- The memo has NEW_FAILURE once something has begun to fail since the edit. Its value is LOST if a
+-- failed change has also removed a result.
 local function fails_entirely(view)
   local new_failure = view.memo:get(memo.NEW_FAILURE)
   if not new_failure then return false end
@@ -63,10 +66,11 @@ function failed_edit.is_in_view_or_earlier(view) return find_up_to(view) ~= nil 
 function failed_edit.describe(job)
   local view = find_up_to(job.views[#job.views])
   if not view then return nil end
+  -- The error shows the first blamed failure, or else the first of any failures.
   local next_failure = view.memo:range(view.blamed_count > 0 and memo.BLAMED or memo.FAILED)
-  local name, message = next_failure()
+  local name, message = next_failure() -- The name is "row/KEY" or "group/KEY".
   local what, key = failures.parse(name or "")
-  if not what then memo.fail() end -- The memo is corrupt.
+  if not what then memo.fail() end -- Only a corrupt memo has no valid name here.
   local shown_key = failures.show_key(key):gsub("%c", "?")
   return ERROR:format(message, view.name, what, shown_key, what)
 end

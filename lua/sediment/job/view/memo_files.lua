@@ -1,5 +1,6 @@
 -- Builds the table file of a memo in steps. A blank view leaves its memo without one (blank.lua),
--- and store:kv would build it in one long call.
+-- and store:kv would build it in one long call. In this file, a `map` is the C object for a table's
+-- file, not a kind of view. It can be opened before the file exists.
 local budget = require "sediment.job.view.budget"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
@@ -20,8 +21,9 @@ function memo_files.build_step(map, progress)
   return status == steps.MORE and "more" or "done"
 end
 
--- Besides the memos of the present views, the job opens those of earlier scripts (opening.lua). The
--- job's record lists those among its outputs, so this includes all outputs, even if they are views.
+-- Returns the names of all outputs in the job's record, and of the present views' memos. The
+-- outputs include the memos of earlier scripts, which the job also opens (opening.lua). They
+-- include views too, which `open_if_memo` skips.
 local function list_possible_memos(job)
   local names = check.sorted_keys(job.run.storage.record.outputs)
   for _, name in ipairs(job.plan.order) do table.insert(names, name .. memo.SUFFIX) end
@@ -41,7 +43,8 @@ local function build(job, map)
   local progress = {}
   map:require_order() -- A memo is read by ranges.
   while not has_file(map) and memo_files.build_step(map, progress) == "more" do
-    budget.end_run_if_late(job) -- It raises, and the next run continues with the same `map`.
+    -- If the time is up, this raises. The next run then continues with the same `map`.
+    budget.end_run_if_late(job)
   end
   map:close()
 end
@@ -50,9 +53,9 @@ end
 --- opened. It can take several runs.
 ---@param job sediment.view.job
 function memo_files.build_missing(job)
-  -- An open file (a `map`) holds the state of its sort, so it must outlive a run that ends early.
-  -- It is therefore kept in the table of the views' locks, which lasts until the job ends. The
-  -- locks have strings as keys and the files have integers, so they cannot collide.
+  -- An open `map` holds the progress of its build, so it must outlive a run that ends early. It is
+  -- therefore kept in the table of the views' locks, whose values are closed only when the job
+  -- ends. The locks have strings as keys and the maps have integers, so they cannot collide.
   local open_maps = job.run.options.locks.views
   for i, name in ipairs(list_possible_memos(job)) do
     open_maps[i] = open_maps[i] or open_if_memo(job.run.options.store, name)

@@ -42,11 +42,11 @@ function pages.read(range, after_key, page)
   local except = range.except and range.except.source
   local length, last_key = core.view_scan(range.kv.source, range.prefix, after_key, page, except)
   if length then return length, last_key end
-  return read_keys(range, after_key, page)
+  return read_keys(range, after_key, page) -- The table has no current file, which C requires.
 end
 
---- Visits the next slice of a range. `visit` handles the key at index `first`, and maybe some later
---- ones. It returns the index of the last key that it has handled.
+--- Visits the next slice of a range. The callback `visit` handles the key at index `first`, and
+--- maybe some later keys. It must return the index of the last key that it has handled.
 ---@param job sediment.view.job
 ---@param range sediment.view.range
 ---@param visit fun(page: any[], first: integer, length: integer): integer
@@ -59,9 +59,9 @@ function pages.visit_slice(job, range, visit)
     length, last_key = pages.read(range, last_key, page)
     local index = 1
     while index < length do
-      index = visit(page, index, length)
-      if budget.must_pause(job) then return page[index] end
-      index = index + 2
+      local last_handled = visit(page, index, length)
+      if budget.must_pause(job) then return page[last_handled] end
+      index = last_handled + 2
     end
     if not last_key then return nil end
   end

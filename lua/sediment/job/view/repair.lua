@@ -19,8 +19,8 @@ local WOULD_EMPTY = "%s\n  in view %s\n  no row has a result, so this start woul
 ---@class sediment.view.trial
 ---@field after? string the last row that was tried
 ---@field group_failures table<string, string> by the key of each group that `reduce` fails on
----@field new_failure? string the first failure of `reduce`, or of a row that the memo does not
---- list as bad data
+---@field new_failure? string the first *new* failure. A row's failure is new unless the memo lists
+--- it as bad data. A failure of `reduce` always counts as new
 ---@field last_failure? string the last failure of a row, new or old
 ---@field has_success boolean the function has returned for some row, although without a result
 
@@ -28,12 +28,13 @@ local WOULD_EMPTY = "%s\n  in view %s\n  no row has a result, so this start woul
 local function try_groups(view, trial, facts)
   for key in pairs(memo.result_keys(facts)) do
     if not view.reduce then return "result" end -- Without `reduce`, each group is a result.
-    local _, _, values = view.ledger:results(memo.members(key))
-    local failure = trial.group_failures[key] or group_value.try_reduce(view, key, values)
+    local _, _, row_values = view.ledger:results(memo.members(key)) -- those for this group
+    local failure = trial.group_failures[key] or group_value.try_reduce(view, key, row_values)
     if not failure then return "result" end
     trial.group_failures[key] = failure
-    -- This failure counts as new even if the memo lists it. The row's own call has succeeded, so
-    -- with only old failures the view would seem to be empty on purpose.
+    -- This failure counts as new even if the memo lists it. The view's function has succeeded for
+    -- the row, so `try_row` will set `has_success`. Without a new failure, the view would then seem
+    -- to be empty on purpose.
     trial.new_failure = trial.new_failure or failure
   end
   return "none"
@@ -84,9 +85,10 @@ end
 local function has_results_of_this_script(view)
   local was_built = view.memo:get(memo.VERSION) ~= nil
   if not was_built or versions.has_new_script(view.job) then return false end
-  if not view.phases then return true end
+  local is_current = not view.phases
   -- A map whose edit has failed is not current, but it has the new value of each row that succeeds.
-  return view.kind == "map" and view.blamed_count > 0
+  local is_map_with_failed_edit = view.kind == "map" and view.blamed_count > 0
+  return is_current or is_map_with_failed_edit
 end
 
 local function has_script_computed_all_upstream(view)
@@ -123,7 +125,7 @@ function repair.find_repairable_views(job)
     options.trials[i] = options.trials[i] or { group_failures = {}, has_success = false }
     local failure = has_rows_to_lose(view) and find_failure_that_empties(view, options.trials[i])
     if failure and has_script_computed_all_upstream(view) then
-      job.run.has_lasting_failure = true
+      job.run.has_lasting_failure = true -- Another run would only fail again.
       errors.fail("script", WOULD_EMPTY, failure, view.name)
     end
     repairable[view] = not failure and are_all_upstream_repairable(repairable, view)

@@ -21,8 +21,9 @@ local rows = {}
 ---@field list? string the list of the memo in which the job has found the row; nil if the row's own
 --- record has caused the change
 
--- Stores what the last call has produced. It lists the row's failure, or ends an earlier one.
--- `publish_in` says when the groups that this changes are published; see ledger.lua.
+-- Stores the results of the last call. If the call has failed, this lists the row as bad data, and
+-- otherwise it ends any earlier failure of the row. `publish_in` says whether the next commit or
+-- the pass publishes the groups whose totals change.
 local function store_last_call(view, publish_in)
   local call = view.call
   if call.failure or view.failure_count > 0 then
@@ -52,7 +53,8 @@ local function update_all_keys(view, change, old_facts)
     if view.has_groups then
       groups.note_change(view, key, group_change)
     else
-      -- `new_keys` never has the key of a map's value, so `accounts_for` must check the key too.
+      -- `new_keys` comes from the facts, which list an index's entries but not a map's value. So a
+      -- key that it lacks is a stray only if no row accounts for it.
       local is_stray = not (new_keys[key] or view:accounts_for(key))
       if is_stray then view.out:set(key, nil) end
       unfinished_readers.note_change(view, key, change.cause)
@@ -84,14 +86,16 @@ function rows.change(view, change)
   store_last_call(view, ledger.PUBLISH_IN_COMMIT)
 end
 
---- Applies the deletion of a row as a change, in case a start has skipped its record. That is
---- needed only after an edit, when a visit might keep the row's results.
+--- If a user has deleted the row, this removes its results as a change would. The job may have
+--- missed the record of that deletion. Without an edit this does nothing, because a visit removes
+--- the results anyway; after an edit, the visit might keep them.
 ---@param view sediment.view
 ---@param id string
 function rows.apply_missed_deletion(view, id)
   local job, name = view.job, view.from.name
   if not job.edit then return end
-  -- With a new input, or one that the script computes, the edit itself may have removed the row.
+  -- A missing row proves no deletion by a user if the edit has changed the view's `from`, or if the
+  -- script computes that input. The edit itself may then have removed the row.
   local has_new_input = view.last_build and view.last_build.from ~= name
   local is_input_a_view = job.by_name[name] ~= nil
   if has_new_input or is_input_a_view then return end
@@ -131,13 +135,15 @@ function rows.visit_in_pass(view, id) return visit(view, id, ledger.PUBLISH_IN_P
 ---@param id string
 function rows.visit_outside_pass(view, id) return visit(view, id, ledger.PUBLISH_IN_COMMIT) end
 
--- Returns the index of the last row that it has visited.
+-- Visits several rows by the fast loop of page_visits.lua if it can, and otherwise one row. Returns
+-- the index of the last visited row.
 local function visit_some(view, page, first, length)
   if not page_visits.can_begin(view, page, first) then
     rows.visit_in_pass(view, page[first])
     return first
   end
   local last, outcome = page_visits.visit(view, page, first, length)
+  -- The loop may have called the function for its last row without storing the results.
   if outcome == "left to caller" then finish_visit(view, ledger.PUBLISH_IN_PASS) end
   return last
 end

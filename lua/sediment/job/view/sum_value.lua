@@ -30,9 +30,10 @@ sum_value.UNLIKE_AMOUNTS =
 -- ---- reading the terms ----
 
 -- After an edit of `decimals`, one name can have two terms. Returns their sum, in the unit of the
--- `fine` term, which is the one with more decimals.
-local function add_terms(coarse, fine)
-  if coarse.decimals > fine.decimals then coarse, fine = fine, coarse end
+-- term with more decimals.
+local function add_terms(a, b)
+  local coarse, fine = a, b
+  if a.decimals > b.decimals then coarse, fine = b, a end
   local high, low = coarse.high, coarse.low
   -- Multiplies the coarse sum by 10 for each decimal that it lacks, and carries from `low` to
   -- `high`. `high` becomes a float, which cannot wrap around; format_total rejects an inexact one.
@@ -82,7 +83,8 @@ end
 
 -- ---- writing JSON ----
 --
--- Each of these functions returns the JSON or nil, and a failure or nil.
+-- Each of these functions returns the JSON or nil, and a failure or nil. `format_group` can return
+-- both a JSON text and a failure.
 
 local EXACT_LIMIT = 2 ^ 53 -- A float is exact for all integers below this.
 local FLOAT_BASE = BASE + 0.0 -- A product with the integer BASE could wrap around.

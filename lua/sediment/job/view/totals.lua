@@ -2,8 +2,10 @@
 --
 -- A total is three integers: `count`, `high` and `low`. The sum of its amounts is
 -- high * 2^32 + low. A sum beyond 2^53 fails its group, but the two parts stay exact, so the group
--- recovers if the sum falls again. For `collect`, each amount is the size of a value. A sum with
--- decimals or names also has a total for each of its terms, which sum_value.lua combines.
+-- recovers if the sum falls again. For `collect`, each amount is the size of a value.
+--
+-- Amounts with decimals or a name are summed in *terms*: a group has one more total for each number
+-- of decimals and each name that its amounts have. sum_value.lua combines those.
 --
 -- The memo has the committed totals. The ledger has what has been added since, until `totals.save`.
 local failures = require "sediment.job.view.failures"
@@ -91,7 +93,8 @@ function totals.save(view)
     local group = memo.has_prefix(memo_key, memo.GROUP) and memo_key:sub(#memo.GROUP + 1)
     local is_empty_group = group and count <= 0
     if is_empty_group then failures.clear(view, failures.of_group(group)) end
-    -- While a repair is still adding the totals up, its phase `groups` publishes them instead.
+    -- No group is due while a repair is still adding up the totals. The repair's phase `groups`
+    -- publishes all of them afterwards.
     if group and is_due and not view.state.has_partial_totals then
       table.insert(view.due_groups, group)
     end

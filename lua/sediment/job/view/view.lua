@@ -48,7 +48,8 @@ local VALUE_BYTES_MAX = 12 * 1024 * 1024
 ---@field has_used_extension boolean the function has used one in this run
 ---@field summary sediment.view.summary the counts of its last build
 ---@field is_ready boolean what `table:ready()` returns
----@field has_idle_change boolean a change of a row, or `reduce`, has been idle in this run
+---@field has_idle_change boolean in this run, a call has succeeded without a result: either of the
+--- function for a changed row, or of `reduce`
 ---
 --- Its rebuild:
 ---@field state sediment.view.state
@@ -185,8 +186,8 @@ end
 
 -- ---- writing ----
 
---- Adds a row to a list of the memo, unless it is in that list. The row's facts then name the list,
---- so the next replacement of its results removes it from there.
+--- Adds a row to a list of the memo, unless it is in that list. This also notes the list in the
+--- row's facts, so that the row leaves the list when its results are next replaced.
 ---@param prefix string
 ---@param id string
 ---@param value string
@@ -198,7 +199,7 @@ end
 
 --- Saves in the list FORMER the results that a visit has taken from a row. Users may still see
 --- their effect, in a published group or in a reader that is yet to be rebuilt. If the row is
---- deleted meanwhile, the job finds there which keys to update (invariant 4).
+--- deleted meanwhile, FORMER tells the job which keys to update (invariant 4).
 ---@param id string
 ---@param facts string of those results
 function View:add_former_facts(id, facts)
