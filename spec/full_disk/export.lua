@@ -15,6 +15,12 @@ local SCRIPTS = {
   batches = { fields = [[on_batch = function(records)
     for _, record in ipairs(records) do out:write(record.value, "\n") end
   end]] },
+  -- The padding leaves an odd number of blocks, so both files need the last one in the same commit.
+  twins = { fields = [[commit_every = 10, on_record = function(record)
+      assert(out:write(record.value, "\n") and twin:write(record.value, "\n"))
+    end]],
+    top_level = [[local twin = io.open(PATH .. ".twin", MODE)
+      os.execute("echo > " .. PATH .. ".padding")]] },
   -- The space of the idle file is needed too. The scratch file must keep its contents.
   others = { fields = WRITE .. [[, on_done = function()
       assert(idle:write "again")

@@ -32,7 +32,7 @@ local BACKLOGS = rawget(_G, "jit") and {
 -- Arguments of spec/full_disk/export.lua.
 local EXPORTS = {
   "records a file", "records a+ file", "records a directory", "records a all", "records a+ all",
-  "records w all", "batches a file", "batches a+ all", "others a idle",
+  "records w all", "batches a file", "batches a+ all", "others a idle", "twins w all",
 }
 
 local function run(fs, command)

@@ -77,6 +77,16 @@ describe("a script file of store:job whose output fails", function()
     assert.equal("true 6 1", outlive_command("tables = { n = {} }, " .. EXPORT, "default"))
   end)
 
+  for title, fields in pairs {
+    ["a line buffer"] = "on_record = function(r) out:setvbuf 'line' out:write(r.value, '\\n') end",
+    ["dead letters"] = [[dead_letter = "dead", on_record = function(r)
+      out:write(r.value:rep(r.offset == 4 and 9000 or 1)) assert(r.offset ~= 4) end]],
+  } do
+    it("continues once its command has ended, with " .. title, function()
+      assert.matches("^true 6 ", outlive_command(fields, "ignore"))
+    end)
+  end
+
   for place, fields in pairs {
     on_record = "on_record = function(r) out:write(r.value) assert(out:flush()) end",
     on_commit = EXPORT .. ", on_commit = function() assert(out:flush()) end",

@@ -47,23 +47,27 @@ local function check_file(opened, file, outcome)
   if opened.watched[file] then return opened:note_failure(file_failure.EARLIER_WRITE) end
   if not opened.is_writable[file] or buffer_mode == "no" then return end
 
+  local is_pipe = opened.paths[file] == nil
   local has_dropped_only_own_output = old_level == "empty" and buffer_mode == "full"
-  if has_dropped_only_own_output then
+  if is_pipe or has_dropped_only_own_output then
     if outcome == "returned" then opened.warning = WRITE_IGNORED end
     return
   end
   opened.has_lost_output[file] = true
-  -- The script has not seen the failure of a line buffer, for which glibc reports success.
-  if buffer_mode == "line" then return opened:note_failure(file_failure.EARLIER_WRITE) end
+  -- glibc reports success for a line that it could not write. During a wait, that was a hook's.
+  local has_lost_record_unseen = buffer_mode == "line" and not opened.is_waiting[file]
+  if has_lost_record_unseen then return opened:note_failure(file_failure.EARLIER_WRITE) end
   note_dropped_buffer(opened, file_failure.EARLIER_WRITE, outcome)
 end
 
 -- Neither a wait nor a new run can help once the command has ended. The buffer then stays, so that
 -- the script's own call reports the failure.
 local function flush_pipe(opened, file)
-  local has_ended = core.check_stream_space(file, nil, 0) or core.flush_stream(file)
-  if has_ended then opened.warning = COMMAND_ENDED end
-  check_file(opened, file, "returned") -- This notes the buffer's new level.
+  local reason = core.check_stream_space(file, nil, 0) or core.flush_stream(file)
+  if not reason then return end
+  local has_ended = core.check_stream_space(file, nil, 1)
+  if not has_ended then return opened:note_failure(file_failure.of_write(reason)) end
+  opened.warning = COMMAND_ENDED
 end
 
 local function flush_file(opened, file)
@@ -167,15 +171,17 @@ function file_buffers.flush(opened)
   opened.opened_on_full_disk = nil
 end
 
---- Returns a message if the disk has no space for the buffer of a file. A flush would then drop
---- that buffer, and only a new run could write it again.
+--- Flushes each buffer that fits, one by one, since several may need the same free block. Returns a
+--- message if any is left. A flush would drop that one, and only a new run could write it again.
 ---@param opened sediment.job.opened_files
 ---@return string?
-function file_buffers.find_full_disk(opened)
+function file_buffers.flush_or_wait(opened)
   local failure
   for file, is_writable in pairs(opened.is_writable) do
-    local reason = is_writable and io_type(file) == "file" and find_lack_of_space(opened, file)
-    if reason then failure = file_failure.of_write(reason) end
+    if is_writable and io_type(file) == "file" then
+      local reason = find_lack_of_space(opened, file)
+      if reason then failure = file_failure.of_write(reason) else flush_file(opened, file) end
+    end
   end
   return failure
 end

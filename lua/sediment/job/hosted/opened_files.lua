@@ -15,7 +15,7 @@ local TRACKED_MAX = 16 -- Each tracked file is checked before each record.
 ---@class sediment.job.opened_files
 ---@field is_writable table<file*, boolean> by each file
 ---@field paths table<file*, string> as the script has given them to io.open; a pipe has none
----@field has_outputs? boolean the script has ever opened a file for writing
+---@field has_outputs? boolean the script has ever opened a file for writing, other than a pipe
 ---@field truncates? boolean it has opened an output that a new run might empty
 ---@field failures integer how often output was lost
 ---@field last_failure? string
@@ -152,7 +152,6 @@ local function track(self, file)
   end
   if count < TRACKED_MAX then self.tracked[file] = "empty" end
   self.has_outputs = true
-  disable_compiler(self)
 end
 
 -- Outside `on_batch`, the job does not learn whether a `close` has failed.
@@ -171,7 +170,8 @@ function OpenedFiles:add(path, mode, file, ...)
   local is_writable = type(mode) == "string" and mode:find "[wa+]" ~= nil
   self.paths[file], self.is_writable[file] = path, is_writable
   self.has_opened = true
-  if is_writable then
+  if is_writable then disable_compiler(self) end
+  if is_writable and path then -- A pipe needs no space, so it is not checked between records.
     track(self, file)
     note_full_disk(self, file, path)
   end
