@@ -78,8 +78,10 @@ local function list_failure_in_edited_view(view, change, old_facts)
   end
 end
 
---- Returns "keep" if the row keeps its old results. Otherwise the caller must store the new ones,
---- and this function has listed the row's failure, or ended an earlier one.
+--- Decides whether the change replaces the row's results, and returns:
+---  * "keep": the row keeps its old results, because the change is deferred or counts as a visit.
+---  * "replace": the caller must store the new results. This function has already updated the row's
+---    entry in the lists of failures.
 ---@param view sediment.view
 ---@param change sediment.view.row_change
 ---@param old_facts string

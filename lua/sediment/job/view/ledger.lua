@@ -102,9 +102,10 @@ function ledger.has_results(view)
   return has_own_key or next(memo.result_keys(facts)) ~= nil
 end
 
--- The ledger cannot read a memo that has no current file. So this reads for it the row's old facts,
--- and the row's value in each list that those name, such as what the row has given to a `collect`.
-local function replace_with_old_facts(view, publish_in)
+-- The ledger cannot read a memo that has no current file. So this passes to the ledger:
+--  * the row's old facts;
+--  * the row's value in each list that has the row, such as what it has given to a `collect`.
+local function read_memo_and_replace(view, publish_in)
   local id = view.call.id
   local old_facts, old_values = view:saved_facts(id), {}
   for prefix in pairs(memo.lists(old_facts)) do old_values[prefix] = view.memo:get(prefix .. id) end
@@ -115,7 +116,7 @@ end
 local function replace(view, publish_in)
   if view.is_blank then return view.closures.add(publish_in) end -- No row has old results.
   local bytes, reason = view.closures.replace(publish_in, view.memo.kv.source)
-  if reason == "unreadable" then return replace_with_old_facts(view, publish_in) end
+  if reason == "unreadable" then return read_memo_and_replace(view, publish_in) end
   return bytes
 end
 

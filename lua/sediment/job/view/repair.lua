@@ -32,9 +32,9 @@ local function try_groups(view, trial, facts)
     local failure = trial.group_failures[key] or group_value.try_reduce(view, key, row_values)
     if not failure then return "result" end
     trial.group_failures[key] = failure
-    -- This failure counts as new even if the memo lists it. The view's function has succeeded for
-    -- the row, so `try_row` will set `has_success`. Without a new failure, the view would then seem
-    -- to be empty on purpose.
+    -- A view with a success and no new failure is taken to be empty on purpose. This row counts as
+    -- a success, since only `reduce` has failed. So the failure of `reduce` must count as new, even
+    -- if the memo already lists it.
     trial.new_failure = trial.new_failure or failure
   end
   return "none"

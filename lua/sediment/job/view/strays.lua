@@ -29,11 +29,12 @@ end
 ---@param id string
 function strays.remove_deleted_row(view, id)
   if view.from:read(id) then return end
-  -- After an edit, a visit may keep old results, but a row that a user has deleted must go at once.
-  -- So this removes the results first. It does nothing without an edit, or if the edit may be why
-  -- the row is missing: the view has a new `from`, or `from` is another view.
+  -- If a user has deleted the row, its results must be removed at once. After an edit, the visit
+  -- below might keep them, so the deletion is first applied as a change.
   rows.apply_missed_deletion(view, id)
-  -- The visit removes any results that are left, unless the rules for an edit keep them.
+  -- Results are still left in two cases:
+  --  * There is no edit. The visit removes the results.
+  --  * The edit itself may be why the row is missing. The visit may keep the results (invariant 3).
   rows.visit_in_pass(view, id)
 end
 
