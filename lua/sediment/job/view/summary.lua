@@ -102,9 +102,9 @@ function summary.line(name, counts)
   return LINE:format(name, counts.rows, text, counts.added, counts.changed, counts.removed)
 end
 
--- Gives a warning, unless the summary already lists it. Its code is `failing_row` even if no row
--- fails, because store:job removes warnings with that code from its statistics when none does.
--- With any other code, the warning would keep an alert firing.
+-- Gives a warning, unless the summary already lists it. The warning must not stay in the statistics
+-- of store:job for good. That clears the warnings with the code `failing_row` once no row fails, so
+-- this one borrows that code.
 local function warn_once(view, text)
   local message, given = ("view %s: %s"):format(view.name, text), view.summary.warnings
   if not given[message] then view.job.run.notify(message, "warning", "failing_row") end
@@ -169,7 +169,7 @@ function summary.save(view)
   if counts.is_open and not view.phases then finish_build(view) end
 
   local text = view.job.encode(counts)
-  -- A blank view does not read its memo.
+  -- A blank view's memo may have no file to read the old text from (blank.lua).
   local may_differ = view.is_blank or text ~= view.memo:get(memo.SUMMARY)
   if may_differ then view.memo:set(memo.SUMMARY, text) end
 end
