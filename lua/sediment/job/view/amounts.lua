@@ -18,7 +18,8 @@ local BAD_NAME = "emit: an identifier of up to 64 bytes expected as the name of 
 
 local THOUSANDS = "^[+-]?[1-9]%d?%d?%.%d%d%d$"
 
--- The point in "1.500" may separate thousands. With fewer than 3 decimals, such a text is rejected.
+-- The text "1.500" may mean 1.5 or 1500, since a point can separate thousands. So it is rejected,
+-- unless the view declares `decimals` of 3 or more.
 local function may_have_thousands(text, decimals)
   return decimals < 3 and text:find(THOUSANDS) ~= nil
 end

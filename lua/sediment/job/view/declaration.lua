@@ -64,10 +64,10 @@ end
 
 -- A table with n keys is such a list if it has a string at each index from 1 to n.
 local function is_list_of_strings(list)
-  local count = 0
-  for _ in pairs(list) do
-    count = count + 1
-    if type(list[count]) ~= "string" then return false end
+  local key_count = 0
+  for _ in pairs(list) do key_count = key_count + 1 end
+  for i = 1, key_count do
+    if type(list[i]) ~= "string" then return false end
   end
   return true
 end
@@ -176,7 +176,8 @@ local function digest_of(script, order, text_version)
 end
 
 -- `version` is "TEXT" or "TEXT+MODULES". TEXT is a digest of the file's text and arguments, and
--- MODULES is a digest of the modules that the file requires. A script without a file has none.
+-- MODULES is a digest of the modules that the file requires. For a script without a file, `version`
+-- is nil.
 local function new_plan(script, order, depth, version)
   local text_digest = digest_of(script, order, version and version:match "^[^+]*")
   local modules = version and version:match "%+(.+)"

@@ -10,8 +10,11 @@ local must, read_in_c = errors.must, core.view_read
 -- The read in C returns this for a row with a deadline, and for a table without a current file.
 local DECLINED = false
 
---- An input's rows while a commit is prepared: those at a cut, or those of a view with its
---- uncommitted writes.
+--- What the job reads in place of an input's current rows while it prepares a commit. There are two
+--- kinds:
+---
+---  * cut.lua provides the input's rows as of a cut.
+---  * If the input is a view of this job, commit.lua provides its rows with its uncommitted writes.
 ---@class sediment.view.snapshot
 ---@field get fun(self: any, key: string): string?
 ---@field take_changed_keys fun(self: any): string[] returns the keys whose rows may differ from
@@ -27,8 +30,8 @@ local DECLINED = false
 ---@field format? sediment.format unless the rows are JSON or plain text
 ---@field decode fun(text: string): any
 ---@field has_tuples boolean its keys are tuples, so a lookup of several parts makes a tuple
----@field has_expiry boolean the job learns of each expiry: expired rows get tombstones, or the
---- input is a view, whose rows never expire
+---@field has_expiry boolean no row can expire without a tombstone, because the topic has the config
+--- `key.expiry`. It is also true for a view of this job, whose rows never expire
 ---@field has_read_deadline boolean the job has read a row with a deadline, without `has_expiry`
 ---@field may_differ_from_file boolean the job may have read a row differently from how the table's
 --- file has it, because the file was out of date or the row had expired. The file's earlier values
@@ -142,9 +145,9 @@ function Input:read(key)
   return text
 end
 
---- Sets the topic's config `key.expiry`, if the job has read a row with a deadline without it. A
---- mirror can copy such rows into any topic. Only with that config does an expired row get a
---- tombstone, and only from the tombstone does the job learn of the expiry.
+--- The job learns of an expiry only from a tombstone, and an expired row gets one only if its topic
+--- has the config `key.expiry`. A mirror can copy rows with deadlines into a topic that lacks this
+--- config. Once the job has read such a row, this method sets the config.
 function Input:enable_expiry_if_needed()
   if not self.has_read_deadline then return end
   tasks.enable_expiry(self.topic)

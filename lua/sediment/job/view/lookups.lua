@@ -29,7 +29,7 @@ end
 --  * The lookup has found no row.
 --  * The busy view has never been complete, so even a row that was found may be premature: a group
 --    may have only some of its rows, and `first` or `last` may find another row later.
-local function note_gap(view, input_name, is_row_missing)
+local function note_busy_view_and_gap(view, input_name, is_row_missing)
   local busy_view = lookups.note_busy_view(view, input_name)
   if not busy_view then return end
   local was_never_complete = busy_view.last_build == nil
@@ -92,11 +92,10 @@ function lookups.new_method(call, method)
 
     local read = is_get and input.read or edges.read
     local ok, text_or_error = pcall(read, input, key, method)
-    -- A read has three outcomes: a text, nil for a missing row, or an error. The next lines treat
-    -- an error like a text, so the summary counts that lookup as found. The error is raised only
-    -- afterwards, because deferrals.lua must know whether a failed call has read a busy view.
-    local is_row_missing = not text_or_error
-    if call.reads_views then note_gap(view, name, is_row_missing) end
+    local is_row_missing = not text_or_error -- A read that has failed counts as found.
+    -- deferrals.lua must know whether a failed call has read a busy view, so that is noted before
+    -- the read's error is raised.
+    if call.reads_views then note_busy_view_and_gap(view, name, is_row_missing) end
     if counts and not is_row_missing then counts.found = counts.found + 1 end
     if not ok then raise_read_failure(call, text_or_error) end
 

@@ -46,9 +46,11 @@ local function open_tables(job)
   job.log_starts = topics.sum_of_log_starts(job.topics)
 end
 
--- Fails if the view or its memo has keys but is not the job's own table. A user may have a table of
--- that name, whose keys a rebuild would remove. A memo saves the id of its view's topic. So a memo
--- is the job's own if it has any such id, and a view is if its topic has that very id.
+-- A user may have a table with the name of the view or of its memo, and a rebuild would remove that
+-- table's keys. So each of the two tables must be empty, or the job's own:
+--
+--  * The view is the job's own if the memo has saved the id of the view's present topic.
+--  * The memo is the job's own if it has saved any topic id.
 local function reject_tables_of_user(view)
   local saved_id = extensions.saved_topic_id(view)
   local is_own_view = saved_id == partitions.topic_id(view.out.target.topic)
@@ -72,7 +74,7 @@ end
 
 -- A view that an edit has renamed looks for its earlier failures in the old memos. So the job keeps
 -- each memo that lists a failure and knows the `from` of a complete build, and closes the others.
-local function keep_if_it_has_failures(job, old_memo)
+local function keep_or_close(job, old_memo)
   local next_failure = old_memo:range { prefix = memo.FAILED }
   local has_failure = next_failure() ~= nil
   local old_from = has_failure and versions.read_last_input(old_memo)
@@ -84,12 +86,11 @@ local function inspect_old_memo(job, view_name, old_memo)
   if was_removed(job, view_name, old_memo) then
     job.run.notify(REMOVED:format(view_name, view_name, view_name), "warning")
   end
-  keep_if_it_has_failures(job, old_memo)
+  keep_or_close(job, old_memo)
 end
 
--- Inspects each memo among the topics that the job's record lists as written. So the "old"
--- memos include those of the present views. Each is opened anew here, and closing that handle does
--- not affect the view's own.
+-- An *old memo* is any memo that the job's record lists as written, even if its view is still in
+-- the script. Each gets a new handle here, so keep_or_close never closes a handle that a view uses.
 local function inspect_old_memos(job)
   local store = job.run.options.store
   for _, output in ipairs(check.sorted_keys(job.run.storage.record.outputs)) do

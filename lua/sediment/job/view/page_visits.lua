@@ -14,9 +14,12 @@ local page_visits = {}
 
 local PUBLISH_IN_PASS = ledger.PUBLISH_IN_PASS
 
---- Whether the fast path can begin at a row. It needs the row's value in the page. It does not
---- support a view whose kind was edited, an input whose rows can be decoded only after fetching a
---- schema, or a view with deferred changes.
+--- Whether the fast path can begin at a row. It cannot if a visit needs a step that the loop omits:
+---
+---  * The page lacks the row's value, which Input:read must then read.
+---  * The view's kind was edited. A row may lose a map's value, which its facts do not list.
+---  * The input's format has schemas, which Input:read must fetch before a row is decoded.
+---  * The view has deferred changes. rows.lua must check whether the row has one.
 ---@param view sediment.view
 ---@param page sediment.view.page
 ---@param first integer the index of the row's key
@@ -49,8 +52,10 @@ local function visit_rows(view, page, first, length)
     -- The `call:protect` in page_visits.visit raises that error again once this loop returns.
     if call.store_failure then return "left to caller" end
 
-    -- This stays nil if the results are not stored: the row has a listed failure to end, or the
-    -- ledger declines because the row may lose a result or the memo cannot be read.
+    -- The results are not stored, and `added_bytes` stays nil, in these cases:
+    --  * The row has a listed failure, which the caller must end.
+    --  * The ledger declines because the row may lose a result.
+    --  * The ledger declines because it cannot read the memo.
     local added_bytes
     if is_blank then
       added_bytes = add(PUBLISH_IN_PASS)

@@ -67,8 +67,8 @@ local function clear_memo_key(view, key)
   if not must_stay then view.memo:set(key, nil) end
 end
 
--- `text` is the value that `key` had in the memo. If it is a row's facts, and is not corrupt, this
--- adds it to the list FORMER.
+-- Saves a row's old facts in the list FORMER, unless they are corrupt. `text` is the value that
+-- `key` had in the memo. Only the keys of the lists ROW and FORMER have facts as their values.
 local function keep_as_former_facts(view, key, text)
   local has_facts = memo.has_prefix(key, memo.ROW) or memo.has_prefix(key, memo.FORMER)
   if not has_facts then return end

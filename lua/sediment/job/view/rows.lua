@@ -53,8 +53,8 @@ local function update_all_keys(view, change, old_facts)
     if view.has_groups then
       groups.note_change(view, key, group_change)
     else
-      -- `new_keys` comes from the facts, which list an index's entries but not a map's value. So a
-      -- key that it lacks is a stray only if no row accounts for it.
+      -- `new_keys` has only an index's entries, because the facts do not list a map's value. A key
+      -- outside `new_keys` may therefore still belong in the view, which `accounts_for` checks.
       local is_stray = not (new_keys[key] or view:accounts_for(key))
       if is_stray then view.out:set(key, nil) end
       unfinished_readers.note_change(view, key, change.cause)
@@ -86,9 +86,9 @@ function rows.change(view, change)
   store_last_call(view, ledger.PUBLISH_IN_COMMIT)
 end
 
---- If a user has deleted the row, this removes its results as a change would. The job may have
---- missed the record of that deletion. Without an edit this does nothing, because a visit removes
---- the results anyway; after an edit, the visit might keep them.
+--- Removes the results of a row that a user has deleted, in case the job has missed the record of
+--- that deletion. This is needed only after an edit, when a visit might keep those results. Without
+--- an edit, the visit removes them.
 ---@param view sediment.view
 ---@param id string
 function rows.apply_missed_deletion(view, id)
@@ -113,8 +113,12 @@ local function finish_visit(view, publish_in)
   store_last_call(view, publish_in)
 end
 
--- In two cases a visit counts as a change instead: if the row has a deferred change waiting, and if
--- no view is being rebuilt, as when a starting job retries its failures.
+-- In two cases a visit counts as a change instead:
+--
+--  * The row has a deferred change. New results take the row off the list DEFERRED, so the visit
+--    must do the work of that change.
+--  * No view is being rebuilt, as when a starting job retries its failures. The rules for visits
+--    apply only to a rebuild.
 local function visit(view, id, publish_in)
   local deferred_mark = view.scans[memo.DEFERRED] and view.memo:get(memo.DEFERRED .. id)
   if deferred_mark or not view.job.is_building then

@@ -1,10 +1,11 @@
 -- Protects a view's results from a mistaken edit. A visit has just computed new results, and this
--- file decides whether they replace the old ones. It has two rules:
+-- file decides whether they replace the old ones. It has three rules:
 --
 --  * A failure that would cost a result is blamed on the edit, and the old result stays
 --    (invariant 2).
---  * A result is removed only if the edit has not failed, and no further pass is requested. A row
---    loses all of its results only once all rows have been tried (invariant 3).
+--  * A result is removed only if the edit has not failed, and no further pass is requested
+--    (invariant 3).
+--  * A row loses all of its results only once all rows have been tried (invariant 3).
 --
 -- Whenever an old result stays, another pass is requested, which decides again.
 local errors = require "sediment.base.errors"
@@ -144,7 +145,8 @@ end
 ---@return sediment.view.outcome
 function visit_outcome.for_visit(view, visit)
   if visit.failure then return for_failed_visit(view, visit) end
-  -- The row's earlier failure ends first. If it was the only blamed one, the edit no longer fails.
+  -- End any earlier failure of this row or group before for_removal checks whether the edit has
+  -- failed. That failure may have been the only one that was blamed on the edit.
   failures.clear(view, visit.failure_name)
   if visit.loses_result then return visit_outcome.for_removal(view) end
   return "replace"

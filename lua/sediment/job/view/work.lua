@@ -99,7 +99,8 @@ local function check_log_starts(job)
   if has_moved then errors.fail("resync", versions.NEW_LOGS) end
 end
 
---- Ends a step. Returns whether a single run must continue; other runs always do.
+--- Ends a step. Returns true while the job has work left. A single run ends once this is false.
+--- Any other run continues either way.
 ---@param job sediment.view.job
 ---@param step { has_read: boolean }
 ---@return boolean
