@@ -12,7 +12,7 @@ local tuple = require "sediment.format.tuple"
 
 local changes = {}
 
-local LIST_KEYS_MAX = 100 -- The rest of a list is left to a scan, so that records need not wait.
+local LIST_KEYS_MAX = 100 -- A longer list gets a scan, so that other records need not wait.
 
 --- A key of an input has been written.
 ---@class sediment.view.input_change
@@ -21,7 +21,8 @@ local LIST_KEYS_MAX = 100 -- The rest of a list is left to a scan, so that recor
 ---@field cause sediment.view.cause
 ---@field may_be_visit? boolean the input is a view, and one of its visits may have written the key
 
--- Calls `handle` for each key of a short list, and leaves a long one to a scan.
+-- Calls `handle` for each key of a list. If the list turns out to be too long, or the budget runs
+-- out, it stops and adds a scan. That scan starts again at the list's first key, which is safe.
 local function handle_list(view, prefix, cause, handle)
   -- If the list has a scan already, that scan gets this change too. It may have passed some of the
   -- affected rows, in which case `scans.add` makes it run a second time.

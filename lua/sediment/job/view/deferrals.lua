@@ -3,10 +3,6 @@
 -- A busy view can lack a key, or still have a value of the old script. A failure or a missing
 -- result then proves nothing. So the row keeps its old results, and joins the list DEFERRED, whose
 -- scan computes it again once that view is rebuilt.
---
--- `memo.parse_dependents(change.list)` says where a change comes from. If an order is computed
--- because its customer `ana` was written, it returns "customers" and "ana". It returns nil if the
--- order itself was written, or if the scan of DEFERRED computes the order.
 local ledger = require "sediment.job.view.ledger"
 local memo = require "sediment.job.view.memo"
 local scans = require "sediment.job.view.scans"
@@ -42,6 +38,8 @@ local function has_read_busy_view_besides(view, changed_view)
 end
 
 local function is_joined_row_deleted(view, change)
+  -- If an order is computed because its customer `ana` was written, these are "customers" and
+  -- "ana". They are nil unless the change comes from a list of dependents.
   local joined_name, joined_key = memo.parse_dependents(change.list)
   local is_change_of_joined_row = joined_name ~= nil and view.with[joined_name] ~= nil
   if not is_change_of_joined_row then return false end
@@ -66,7 +64,8 @@ end
 function deferrals.is_needed(view, change)
   local has_read_busy_view = view.call.busy_views ~= nil
   if not has_read_busy_view then return false end
-  local changed_input = memo.parse_dependents(change.list) or view.from.name
+  local joined_name = memo.parse_dependents(change.list)
+  local changed_input = joined_name or view.from.name
   return must_defer {
     is_joined_row_deleted = is_joined_row_deleted(view, change),
     has_failed = view.call.failure ~= nil,

@@ -15,18 +15,15 @@ local function do_all_groups_fail(view)
 end
 
 -- Even if no failure is blamed, an edit fails if the failures leave nothing of the view, since the
--- script is then the likely cause. This requires that a row or a group has begun to fail since the
--- edit, and that
+-- script is then the likely cause. Nothing is left in any of these cases:
 --
---  * the view is empty, because failed changes have removed its results; or
---  * some group fails, and either the view is empty or all groups fail; or
---  * no group fails, but all rows do.
---
--- The memo has NEW_FAILURE once something has begun to fail since the edit. Its value is LOST if a
--- failed change has also removed a result.
+--  * The view is empty, and a failed change has removed a result since the edit.
+--  * The view is empty, and some group fails.
+--  * The view has groups, and all of them fail.
+--  * No group fails, but all rows do.
 local function fails_entirely(view)
   local new_failure = view.memo:get(memo.NEW_FAILURE)
-  if not new_failure then return false end
+  if not new_failure then return false end -- Nothing has begun to fail since the edit.
 
   local is_empty = view.out:is_committed_empty()
   local has_lost_results = new_failure == memo.LOST

@@ -46,8 +46,8 @@ local function value_of_collect(view, key, total)
   return collect_members(view, key)
 end
 
---- Returns the group's JSON, and a message if the group fails. A failing sum can have both, and an
---- empty group has neither.
+--- Returns the group's JSON, and a message if the group fails. An empty group has neither. A sum
+--- that mixes forms of amounts can have both: it fails, but still shows the total of one form.
 ---@param view sediment.view
 ---@param key string
 ---@return string? text
@@ -60,10 +60,11 @@ function group_value.compute(view, key)
   return sum_value.compute(view, key, total)
 end
 
---- For repair.lua, which checks that a repair would not empty the view. Calls `reduce` with the
---- values of one row and, if that fails, with all values that the memo has for the group. If both
---- calls fail, it returns the first failure. One failure alone proves nothing: the row may have too
---- few values, or the memo may be corrupt.
+--- Tests whether `reduce` fails on a group, for repair.lua's check that a repair would not empty
+--- the view. It returns the first call's failure only if both of these calls fail:
+---  1. With the values of one row. This alone proves nothing, since `reduce` may need more values.
+---  2. With all of the group's values in the memo. This alone proves nothing either, since the memo
+---     may be corrupt.
 ---@param view sediment.view
 ---@param key string
 ---@param values string those of one row, as JSON, separated by commas

@@ -21,9 +21,10 @@ function memo_files.build_step(map, progress)
   return status == steps.MORE and "more" or "done"
 end
 
--- Returns the names of all outputs in the job's record, and of the present views' memos. The
--- outputs include the memos of earlier scripts, which the job also opens (opening.lua). They
--- include views too, which `open_if_memo` skips.
+-- Lists the names of the memos that the job will open (opening.lua):
+--  * those of earlier scripts, which are among the outputs in the job's record;
+--  * those of the present views.
+-- The list also has the outputs that are not memos. `open_if_memo` skips those names.
 local function list_possible_memos(job)
   local names = check.sorted_keys(job.run.storage.record.outputs)
   for _, name in ipairs(job.plan.order) do table.insert(names, name .. memo.SUFFIX) end

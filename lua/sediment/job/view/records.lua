@@ -3,7 +3,7 @@
 -- A topic can have two roles, and a view that other views read has both:
 --  * A record of an input is a change for the views that read it.
 --  * A record in a view that comes from another writer is an outside write, which the job undoes.
---    It recognizes its own writes by handled_records.lua.
+--    handled_records.lua tracks which records the job has written itself.
 local budget = require "sediment.job.view.budget"
 local changes = require "sediment.job.view.changes"
 local errors = require "sediment.base.errors"
@@ -96,7 +96,8 @@ function records.handle(job, buffer, first, last, topic, p)
   local view = origin.view
   if view then
     local log_end = errors.must(view.handled_output.topic:latest(p))
-    -- work.lua takes no slice in a step that leaves some of a view's records unread.
+    -- A slice can write more records to a view than a step reads. So that the job does not fall
+    -- behind, work.lua takes no slice while some of those records are unread.
     if log_end > last_offset + 1 then job.has_unread_view_records = true end
   end
   local first_needed_offset = math.min(origin.first_outside_offset, origin.first_change_offset)

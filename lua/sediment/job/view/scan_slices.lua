@@ -16,9 +16,9 @@ local function publish_mixed_group(view, key, cause)
   groups.publish(view, key, cause)
 end
 
--- Takes a key from the list CHANGED. If some reader of the view is yet to be rebuilt, the change is
--- applied to all of its readers. A current reader also gets that change from the view's record, but
--- repeating a change is safe.
+-- Passes on a key of the list CHANGED, and removes the key from the list. Only the readers that are
+-- yet to be rebuilt need this, because a current reader gets the change from the view's record.
+-- `changes.apply` updates the current readers too, but repeating a change is safe.
 local function pass_change_to_readers(view, key, cause)
   local job = view.job
   if view.has_unfinished_reader then
@@ -33,10 +33,8 @@ end
 ---@type table<string, fun(view: sediment.view, suffix: string, cause: sediment.view.cause)>
 local LIST_HANDLERS = {
   [memo.FAILED] = rows.retry,
-  -- ROW and FORMER are scanned for rows whose deletion the job has missed: ROW after a start that
-  -- has skipped records, and FORMER after a repair that has ignored them.
-  [memo.ROW] = rows.apply_missed_deletion,
-  [memo.FORMER] = rows.apply_missed_deletion,
+  [memo.ROW] = rows.apply_missed_deletion, -- after a start that has skipped records
+  [memo.FORMER] = rows.apply_missed_deletion, -- after a repair, which ignores changes at first
   [memo.MIXED] = publish_mixed_group,
   [memo.CHANGED] = pass_change_to_readers,
 }

@@ -69,8 +69,9 @@ local function save_total(view, memo_key)
   local count, high, low = read_parts(view, memo_key)
   view.ledger:clear_pending(memo_key)
   local text = count > 0 and ("%d %d %d"):format(count, high, low) or nil
-  -- The key of a term is TERM, its group, a slash, and a suffix such as "2net". The terms of a
-  -- group are read as the range with the prefix up to that slash.
+  -- sum_value.lua reads a group's terms as a range before they are committed, so a term needs
+  -- `set_in_range`. Its key is the range's prefix (TERM, the group and a slash), and then a suffix
+  -- such as "2net".
   local terms_prefix = memo.has_prefix(memo_key, memo.TERM) and memo_key:match "^.*/"
   if terms_prefix then
     view.memo:set_in_range(terms_prefix, memo_key:sub(#terms_prefix + 1), text)

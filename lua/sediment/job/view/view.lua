@@ -40,16 +40,16 @@ local VALUE_BYTES_MAX = 12 * 1024 * 1024
 --- check for outside writes
 ---@field scans table<string, sediment.view.scan> by the prefix of the list that each one scans
 ---@field due_groups string[] the groups that the next commit publishes
----@field group_causes table<string, sediment.view.cause> during a rebuild: why each of the groups
---- that changes have reached is due
+---@field group_causes table<string, sediment.view.cause> by group, the cause of its change since
+--- the last commit. Causes are noted only during a rebuild
 ---@field failure_count integer how many of its rows and groups fail
 ---@field blamed_count integer how many of those failures are blamed on the edit
 ---@field extensions sediment.view.extensions whether the memo is marked as having extensions
 ---@field has_used_extension boolean the function has used one in this run
 ---@field summary sediment.view.summary the counts of its last build
 ---@field is_ready boolean what `table:ready()` returns
----@field has_idle_change boolean in this run, a call has succeeded without a result: either of the
---- function for a changed row, or of `reduce`
+---@field has_idle_change boolean the view may be empty on purpose (readiness.lua). It is set when
+--- the function is idle for a changed row, and when `reduce` is idle for a group
 ---
 --- Its rebuild:
 ---@field state sediment.view.state
