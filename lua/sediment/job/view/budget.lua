@@ -65,9 +65,7 @@ function budget.end_run_if_late(job)
   job.pace()
   if run.now() < run.return_at then return end
   run.is_script_current = true -- The next run need not load the script again.
-  -- Before a repair, repair.lua tries the script on each view's rows, and notes in `options.trials`
-  -- how far it has come. When a run ends, job/runner.lua overwrites `options.trials` with
-  -- `run.trials`. So only this copy lets the next run resume those trials.
+  -- The next run gets `run.trials` as its option, and so keeps the progress of repair.lua.
   run.trials = run.options.trials
   errors.fail(RESTART, "the start of the views continues")
 end

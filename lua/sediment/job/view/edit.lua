@@ -72,9 +72,9 @@ end
 
 -- Makes an edit of only a module visible to release 0.7.0, which may take the job over.
 --
--- The memo has the last build with only the digest of its text, which is `build.saved_digest`.
--- 0.7.0 compares that with the digest of the present text, and would find no edit. So the build is
--- saved again with `build.digest`, which also covers its modules, and so matches no text.
+-- The memo's key COMPLETE has the digest of the last build's text, and MODULES has the full digest,
+-- which covers its modules too. 0.7.0 reads only COMPLETE, and would find the same text there. So
+-- this copies the full digest to COMPLETE, where it matches no text.
 local function show_edit_to_old_release(view)
   if not is_edited(view) then return end
   local build = view.last_build --[[@as sediment.view.build]]

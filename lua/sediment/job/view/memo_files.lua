@@ -11,8 +11,9 @@ local steps = require "sediment.table.shared.update_steps"
 local memo_files = {}
 
 --- Takes one step of the build.
----@param map any the table's file
----@param progress table empty at first; each step saves there what the next one needs
+---@param map any the table's file, which keeps all that the steps have built
+---@param progress table empty at first. It only notes where the build may end, so that other
+--- writers cannot prolong it; a new one loses no work
 ---@return "more"|"done"
 function memo_files.build_step(map, progress)
   local may_wait = false

@@ -29,12 +29,9 @@ end
 ---@param id string
 function strays.remove_deleted_row(view, id)
   if view.from:read(id) then return end
-  -- If a user has deleted the row, its results must be removed at once. After an edit, the visit
-  -- below might keep them, so the deletion is first applied as a change.
+  -- After an edit, a visit may keep the row's results (invariant 3), which is wrong if a user has
+  -- deleted it. The first call removes them in that case, and otherwise does nothing.
   rows.apply_missed_deletion(view, id)
-  -- Results are still left in two cases:
-  --  * There is no edit. The visit removes the results.
-  --  * The edit itself may be why the row is missing. The visit may keep the results (invariant 3).
   rows.visit_in_pass(view, id)
 end
 
