@@ -65,7 +65,8 @@ function budget.end_run_if_late(job)
   job.pace()
   if run.now() < run.return_at then return end
   run.is_script_current = true -- The next run need not load the script again.
-  -- The next run gets `run.trials` as its option, and so keeps the progress of repair.lua.
+  -- repair.lua keeps its progress in the option `trials`. A run passes that option to the next one
+  -- only if it is in this field.
   run.trials = run.options.trials
   errors.fail(RESTART, "the start of the views continues")
 end

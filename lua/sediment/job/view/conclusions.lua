@@ -1,6 +1,6 @@
 -- The job can draw three *conclusions* only once the inputs' records have passed through all views:
 --
---  * that an edit has failed, since a visit may have failed on a row whose correction was unread;
+--  * that an edit has failed (until then, an unread record may still correct the failing row);
 --  * that the views have all rows that a mirror has loaded;
 --  * that a single run is done.
 --
@@ -42,23 +42,29 @@ local function end_run_with_failure(job)
   errors.fail("script", "%s", job.failure)
 end
 
-local function conclude(job)
-  local run = job.run
-  schedule.commit(run) -- failed_edit.describe needs the committed lists of failures.
-  job.rounds = nil
-  -- A commit updates the states of the views, so a view can be busy again by now. The edit has then
-  -- not failed yet, because its rebuild continues.
-  job.failure = not job.busy_view and failed_edit.describe(job) or nil
+local function find_failure(job)
+  schedule.commit(job.run) -- failed_edit.describe needs the committed lists of failures.
+  -- That commit can make a view busy again. Its rebuild then continues, so the edit has not failed.
+  if job.busy_view then return nil end
+  return failed_edit.describe(job) or nil
+end
 
-  -- The job's record says whether an edit has failed and whether the inputs are loading. Read the
-  -- state of loading before `note_caught_up` changes it from "catching up" to "done".
-  local must_save_record = job.failure ~= nil or job.loading.state ~= "done"
-  run.unsaved = must_save_record -- If true, the next commit is made even without writes.
+-- The job's record says whether an edit has failed, and whether the inputs are loading.
+local function save_in_record(job)
+  local was_loading = job.loading.state ~= "done"
   job.loading:note_caught_up()
-  schedule.commit(run)
+  -- find_failure has just committed all else, so only the record can be unsaved.
+  job.run.unsaved = job.failure ~= nil or was_loading
+  schedule.commit(job.run)
+end
+
+local function conclude(job)
+  job.failure = find_failure(job)
+  job.rounds = nil
+  save_in_record(job)
 
   -- The command ends after a failed edit. A program's job keeps applying changes.
-  if job.failure and not run.host.outlives_failed_edit then end_run_with_failure(job) end
+  if job.failure and not job.run.host.outlives_failed_edit then end_run_with_failure(job) end
 end
 
 --- Call it at the end of each step. Returns "caught up" if it has just saved the conclusions.

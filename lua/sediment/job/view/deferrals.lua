@@ -24,9 +24,8 @@ local function must_defer(call)
   if call.has_failed or call.has_gap then return true end
   -- Results from old values do no harm, because this view's own pass will compute them again.
   if call.has_results then return false end
-  -- The row is about to lose its results. If the call has read only the busy view that has just
-  -- changed, that change is taken to be the reason. If it has read another busy view, the reason
-  -- may be an old value in that view.
+  -- The row is about to lose its results. A busy view's changed key is up to date, so it can be
+  -- trusted as the reason. A key of any other busy view may still have an old value.
   return call.reads_other_busy_view
 end
 
@@ -46,9 +45,9 @@ local function is_joined_row_deleted(view, change)
   -- A deletion is always a certain change, so a tentative one is no deletion.
   if change.cause == "tentative change" then return false end
 
-  -- Say that an edit renames a view's keys from "a" to "A", and makes this function look up "A".
-  -- The key "a" then disappears, although no row was deleted. So a view's missing key counts as a
-  -- deleted row only if the function still looks that key up.
+  -- Say that an edit changes the keys of the upstream view `names` from "a" to "A", and makes its
+  -- reader look up "A". The key "a" then leaves `names`, although no row was deleted. So a missing
+  -- key of an upstream view counts as a deleted row only if the reader still looks it up.
   local new_facts = view.ledger:results()
   local is_still_looked_up = memo.lists(new_facts)[change.list]
   local is_key_of_view = view.job.by_name[joined_name] ~= nil
@@ -78,10 +77,10 @@ end
 ---@param view sediment.view
 ---@param change sediment.view.row_change
 function deferrals.add(view, change)
-  -- This names the list in the row's facts, so that the row leaves the list once it has new
-  -- results. A new entry begins as TENTATIVE, which `add_key` overwrites if the change is certain.
+  -- This names the list in the row's facts, so that the row leaves it once it has new results.
   view:add_to_list(memo.DEFERRED, change.id, memo.TENTATIVE)
-  scans.add_key(view, memo.DEFERRED, change.id, change.cause) -- This also adds the scan.
+  -- This adds the scan. It also marks the row as certain if the change is, which nothing undoes.
+  scans.add_key(view, memo.DEFERRED, change.id, change.cause)
 end
 
 return deferrals

@@ -10,10 +10,11 @@ local steps = require "sediment.table.shared.update_steps"
 
 local memo_files = {}
 
---- Takes one step of the build.
+--- Takes one step of the build. It also returns "done" if another process is in the way; the next
+--- ordinary read of the table then finishes the file.
 ---@param map any the table's file, which keeps all that the steps have built
 ---@param progress table empty at first. It only notes where the build may end, so that other
---- writers cannot prolong it; a new one loses no work
+--- writers cannot prolong it. Starting again with an empty table loses no work
 ---@return "more"|"done"
 function memo_files.build_step(map, progress)
   local may_wait = false
@@ -55,9 +56,8 @@ end
 --- opened. It can take several runs.
 ---@param job sediment.view.job
 function memo_files.build_missing(job)
-  -- An open `map` holds the progress of its build, so it must outlive a run that ends early. It is
-  -- therefore kept in the table of the views' locks, whose values are closed only when the job
-  -- ends. The locks have strings as keys and the maps have integers, so they cannot collide.
+  -- An open `map` must outlive a run that ends early. The table of the views' locks does, and the
+  -- job closes its values at its end. So the maps are kept there, under integer keys.
   local open_maps = job.run.options.locks.views
   for i, name in ipairs(list_possible_memos(job)) do
     open_maps[i] = open_maps[i] or open_if_memo(job.run.options.store, name)

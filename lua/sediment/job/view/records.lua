@@ -16,7 +16,7 @@ local records = {}
 local NEVER = math.huge -- an offset that no record reaches
 
 --- What the job knows of the partition that some records come from. Each line below divides the
---- partition at one offset, which belongs to the right part. The three offsets are independent:
+--- partition at one offset, with which its second part begins. The three offsets are independent:
 ---
 ---   |--- own writes, or checked ---| first_outside_offset |---- may be outside writes ----->
 ---   |--- passed to the readers ----| first_change_offset  |----- yet to be passed on ------>

@@ -102,9 +102,8 @@ function summary.line(name, counts)
   return LINE:format(name, counts.rows, text, counts.added, counts.changed, counts.removed)
 end
 
--- Gives a warning, unless the summary already lists it. The warning must not stay in the statistics
--- of store:job for good. That clears the warnings with the code `failing_row` once no row fails, so
--- this one borrows that code.
+-- Gives a warning, unless the summary already lists it. Its code is `failing_row`, because
+-- store:job drops such warnings from its statistics once no row fails. It would keep any other.
 local function warn_once(view, text)
   local message, given = ("view %s: %s"):format(view.name, text), view.summary.warnings
   if not given[message] then view.job.run.notify(message, "warning", "failing_row") end

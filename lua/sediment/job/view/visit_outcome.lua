@@ -3,11 +3,12 @@
 --
 --  * A failure that would cost a result is blamed on the edit, and the old result stays
 --    (invariant 2).
---  * A result is removed only if the edit has not failed, and no further pass is requested
+--  * No result is removed while the edit has failed, or while another pass is requested
 --    (invariant 3).
---  * A row loses all of its results only once all rows have been tried (invariant 3).
+--  * The edit may still fail on a row that is yet to be tried. So a visit that would take all
+--    results from a row before then requests another pass, and the second rule keeps them.
 --
--- Whenever an old result stays, another pass is requested, which decides again.
+-- Whenever an old result stays, the next pass decides again.
 local errors = require "sediment.base.errors"
 local failed_edit = require "sediment.job.view.failed_edit"
 local failures = require "sediment.job.view.failures"
@@ -166,20 +167,16 @@ local function for_edited_row(view, lost_facts)
   if view.has_groups and not view.call.failure then return "replace" end
 
   local visit = describe_row_visit(view, lost_facts)
-  -- A row keeps its last result until all rows were tried, since the edit may fail on a later one.
-  -- Requesting another pass achieves that: may_remove_results is then false, so for_visit returns
-  -- "keep".
-  if visit.loses_all_results and not passes.has_tried_all_rows(view) then
-    passes.request_next_pass(view)
-  end
+  local is_too_early = visit.loses_all_results and not passes.has_tried_all_rows(view)
+  if is_too_early then passes.request_next_pass(view) end -- This is the third rule above.
+
   local outcome = visit_outcome.for_visit(view, visit)
   if outcome == "keep" and visit.failure then save_lookups_of_failed_call(view) end
   return outcome
 end
 
 --- Decides the visit of the last call's row, in any view that is being rebuilt. After "replace",
---- the caller must list the row's failure, or end an earlier one. In an edited view, for_visit may
---- have done that already, but repeating it does no harm.
+--- the caller must list the row's failure, or end an earlier one.
 ---@param view sediment.view
 ---@param old_facts string
 ---@return sediment.view.outcome
