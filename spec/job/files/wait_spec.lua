@@ -229,6 +229,16 @@ describe("a script file of store:job whose output is full", function()
     assert.equal("123", exported())
   end)
 
+  it("continues after its init has failed to write a line", function()
+    fill_disk()
+    local init = "init = function() out:write 'started\\n' end, "
+    local job = start(write("local out = io.open(PATH, 'w') out:setvbuf 'line'", init .. EXPORT))
+    await_retry(job)
+    free_disk()
+    assert(job:wait(60000))
+    assert.equal("123", exported())
+  end)
+
   it("commits no record of a job with tables that is closed while it waits", function()
     fill_disk()
     local job = start(write("local out = io.open(PATH, 'w')", "tables = { n = {} }," .. EXPORT))
