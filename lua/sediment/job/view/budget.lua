@@ -52,7 +52,7 @@ function budget.ask_to_continue(job)
   job.pace()
   if budget.is_full(job) then return false end
   if run.now() < run.return_at then return true end
-  -- The overtime begins now, unless it has begun in this step already. It counts only CPU time.
+  -- Each step begins without `overtime_end`. The overtime counts only CPU time.
   run.overtime_end = run.overtime_end or os.clock() + OVERTIME_S
   return os.clock() < run.overtime_end
 end
@@ -65,9 +65,7 @@ function budget.end_run_if_late(job)
   job.pace()
   if run.now() < run.return_at then return end
   run.is_script_current = true -- The next run need not load the script again.
-  -- repair.lua keeps its progress in the option `trials`. A run passes that option to the next one
-  -- only if it is in this field.
-  run.trials = run.options.trials
+  run.repair_progress_for_next_run = run.options.repair_progress
   errors.fail(RESTART, "the start of the views continues")
 end
 

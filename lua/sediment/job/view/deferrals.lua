@@ -24,8 +24,8 @@ local function must_defer(call)
   if call.has_failed or call.has_gap then return true end
   -- Results from old values do no harm, because this view's own pass will compute them again.
   if call.has_results then return false end
-  -- The row is about to lose its results. A busy view's changed key is up to date, so it can be
-  -- trusted as the reason. A key of any other busy view may still have an old value.
+  -- The row is about to lose its results. If it has read only the busy view that has just changed,
+  -- that change explains the loss. In another busy view, it may have read an old value.
   return call.reads_other_busy_view
 end
 
@@ -78,8 +78,9 @@ end
 ---@param change sediment.view.row_change
 function deferrals.add(view, change)
   -- This names the list in the row's facts, so that the row leaves it once it has new results.
-  view:add_to_list(memo.DEFERRED, change.id, memo.TENTATIVE)
-  -- This adds the scan. It also marks the row as certain if the change is, which nothing undoes.
+  local initial_value = memo.TENTATIVE
+  view:add_to_list(memo.DEFERRED, change.id, initial_value)
+  -- This adds the scan, and replaces the initial value if the change is certain.
   scans.add_key(view, memo.DEFERRED, change.id, change.cause)
 end
 

@@ -30,12 +30,11 @@ local DECLINED = false
 ---@field format? sediment.format unless the rows are JSON or plain text
 ---@field decode fun(text: string): any
 ---@field has_tuples boolean its keys are tuples, so a lookup of several parts makes a tuple
----@field has_expiry boolean no row can expire without a tombstone, because the topic has the config
---- `key.expiry`. It is also true for a view of this job, whose rows never expire
----@field has_read_deadline boolean the job has read a row with a deadline, without `has_expiry`
----@field may_differ_from_file boolean the job may have read a row differently from how the table's
---- file has it, because the file was out of date or the row had expired. The file's earlier values
---- of a key then do not show what the job has seen, so repeats.lua cannot rely on them
+---@field reports_all_expiries boolean each row that expires gets a tombstone. That is so with the
+--- config `key.expiry`, and for a view of this job, whose rows never expire
+---@field has_read_deadline boolean the job has read a row that would expire without a tombstone
+---@field may_differ_from_file boolean the earlier values in the table's file may not be those that
+--- the job has read. `read` sets it if the file is out of date, and repeats.lua on an expiry
 ---@field edge_cache? sediment.view.edge_cache
 ---@field recent_keys? sediment.view.recent_keys
 local Input = {}
@@ -82,7 +81,7 @@ function Input.open(job, name, format)
     handled = HandledRecords.new(topic, {}),
     decode = as_text,
     has_tuples = has_tuples(declared_views, name),
-    has_expiry = is_view or must(topic:config())["key.expiry"],
+    reports_all_expiries = is_view or must(topic:config())["key.expiry"],
     has_read_deadline = false,
     may_differ_from_file = false,
   }, Input)
@@ -139,7 +138,7 @@ function Input:read(key)
 
   if self.format and self.format.fetch then must(self.format.fetch(text)) end
   -- The read in C never returns a row with a deadline, so only the others need this check.
-  if is_read_by_lua and not self.has_expiry and has_deadline(self, key) then
+  if is_read_by_lua and not self.reports_all_expiries and has_deadline(self, key) then
     self.has_read_deadline = true
   end
   return text
@@ -151,7 +150,7 @@ end
 function Input:enable_expiry_if_needed()
   if not self.has_read_deadline then return end
   tasks.enable_expiry(self.topic)
-  self.has_expiry, self.has_read_deadline = true, false
+  self.reports_all_expiries, self.has_read_deadline = true, false
 end
 
 --- The job reads current rows, which may not be durable yet. They must become durable before their

@@ -10,8 +10,8 @@ local steps = require "sediment.table.shared.update_steps"
 
 local memo_files = {}
 
---- Takes one step of the build. It also returns "done" if another process is in the way; the next
---- ordinary read of the table then finishes the file.
+--- Takes one step of the build. Returns "done" at its end, and also if another process is in the
+--- way. An ordinary read of the table then finishes the file.
 ---@param map any the table's file, which keeps all that the steps have built
 ---@param progress table empty at first. It only notes where the build may end, so that other
 --- writers cannot prolong it. Starting again with an empty table loses no work
@@ -56,8 +56,8 @@ end
 --- opened. It can take several runs.
 ---@param job sediment.view.job
 function memo_files.build_missing(job)
-  -- An open `map` must outlive a run that ends early. The table of the views' locks does, and the
-  -- job closes its values at its end. So the maps are kept there, under integer keys.
+  -- A run that ends early must leave its open `map` to the next one. `locks.views` lasts as long as
+  -- the job, which then closes its values. So the maps are kept beside the locks, by number.
   local open_maps = job.run.options.locks.views
   for i, name in ipairs(list_possible_memos(job)) do
     open_maps[i] = open_maps[i] or open_if_memo(job.run.options.store, name)

@@ -63,7 +63,9 @@ local function reject_tables_of_user(view)
   end
 end
 
--- ---- the views of earlier scripts ----
+-- ---- old memos ----
+--
+-- An *old memo* is any memo that an earlier run has written. Its view may still be in the script.
 
 local function was_removed(job, view_name, old_memo)
   if job.run.script.views[view_name] then return false end
@@ -78,8 +80,7 @@ local function keep_or_close(job, old_memo)
   local next_failure = old_memo:range { prefix = memo.FAILED }
   local has_failure = next_failure() ~= nil
   local old_from = has_failure and versions.read_last_input(old_memo)
-  if not old_from then return old_memo:close() end
-  job.old_memos[old_memo] = old_from
+  if old_from then job.old_memos[old_memo] = old_from else old_memo:close() end
 end
 
 local function inspect_old_memo(job, view_name, old_memo)
@@ -89,8 +90,7 @@ local function inspect_old_memo(job, view_name, old_memo)
   keep_or_close(job, old_memo)
 end
 
--- An *old memo* is any memo that the job's record lists as written, even if its view is still in
--- the script. Each gets a new handle here, so keep_or_close never closes a handle that a view uses.
+-- Each old memo gets a new handle, so keep_or_close never closes a handle that a view uses.
 local function inspect_old_memos(job)
   local store = job.run.options.store
   for _, output in ipairs(check.sorted_keys(job.run.storage.record.outputs)) do

@@ -25,16 +25,17 @@ local WOULD_EMPTY = "%s\n  in view %s\n  no row has a result, so this start woul
 ---@field has_success boolean the function has returned for some row, although without a result
 
 -- Tries `reduce` on each group of the last call. Returns "result" if the view would have one.
+--
+-- A failure of `reduce` always counts as new. The row's own function has succeeded, so with only
+-- old failures the view would seem to be empty on purpose.
 local function try_groups(view, trial, facts)
   for key in pairs(memo.result_keys(facts)) do
     if not view.reduce then return "result" end -- Without `reduce`, each group is a result.
-    local _, _, row_values = view.ledger:results(memo.members(key)) -- those for this group
+    -- Given a list, `results` also returns the values that the last call has added to it.
+    local _, _, row_values = view.ledger:results(memo.members(key))
     local failure = trial.group_failures[key] or group_value.try_reduce(view, key, row_values)
     if not failure then return "result" end
     trial.group_failures[key] = failure
-    -- A view with a success and no new failure is taken to be empty on purpose. This row counts as
-    -- a success, since only `reduce` has failed. So the failure of `reduce` must count as new, even
-    -- if the memo already lists it.
     trial.new_failure = trial.new_failure or failure
   end
   return "none"
@@ -112,7 +113,8 @@ function repair.find_repairable_views(job)
   local options, repairable = job.run.options, {}
   -- The options are passed from run to run, so a long trial resumes. Views are opened anew in each
   -- run, so each trial is stored by its view's place in the plan.
-  options.trials = options.trials or {}
+  options.repair_progress = options.repair_progress or {}
+  local trials = options.repair_progress
 
   -- Each view has one of three outcomes:
   --  * No failure would empty it. It is repaired, if all of its upstream views are.
@@ -122,8 +124,8 @@ function repair.find_repairable_views(job)
   --    The view and its readers get an ordinary rebuild instead, which keeps their results if they
   --    still fail on the new rows.
   for i, view in ipairs(job.views) do
-    options.trials[i] = options.trials[i] or { group_failures = {}, has_success = false }
-    local failure = has_rows_to_lose(view) and find_failure_that_empties(view, options.trials[i])
+    trials[i] = trials[i] or { group_failures = {}, has_success = false }
+    local failure = has_rows_to_lose(view) and find_failure_that_empties(view, trials[i])
     if failure and has_script_computed_all_upstream(view) then
       job.run.has_lasting_failure = true -- Another run would only fail again.
       errors.fail("script", WOULD_EMPTY, failure, view.name)

@@ -42,9 +42,10 @@ local function find_all_keys(view, id, old_facts, new_facts)
   return keys
 end
 
--- Passes a change on to all of the row's keys, even if its results are the same as before. A visit
--- may have read the row's new value before its record arrived, and visits neither publish groups
--- nor tell the view's readers.
+-- Passes a change on to all of the row's keys, even if its results are the same as before. A pass
+-- may have visited the row's new value before its record arrived, and such a visit neither
+-- publishes groups nor tells the view's readers. This also removes any key that the row had under
+-- an earlier script, and that the pass has yet to remove as a stray.
 local function update_all_keys(view, change, old_facts)
   local new_facts = view.ledger:results()
   local new_keys = memo.result_keys(new_facts)
@@ -86,9 +87,9 @@ function rows.change(view, change)
   store_last_call(view, ledger.PUBLISH_IN_COMMIT)
 end
 
---- Removes the results of a row that a user has deleted, in case the job has missed the record of
---- that deletion. This is needed only after an edit, when a visit might keep those results. Without
---- an edit, the visit removes them.
+--- Removes the results of a row that a user has deleted. The job can miss the record of that
+--- deletion, because a start may skip records and a repair ignores some. Without an edit, the row's
+--- visit removes the results anyway, so this does nothing.
 ---@param view sediment.view
 ---@param id string
 function rows.apply_missed_deletion(view, id)

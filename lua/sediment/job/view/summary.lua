@@ -102,8 +102,9 @@ function summary.line(name, counts)
   return LINE:format(name, counts.rows, text, counts.added, counts.changed, counts.removed)
 end
 
--- Gives a warning, unless the summary already lists it. Its code is `failing_row`, because
--- store:job drops such warnings from its statistics once no row fails. It would keep any other.
+-- Gives a warning, unless the summary already lists it. It is only advice, so it must not keep an
+-- alert firing. It therefore has the error code `failing_row`, the only one whose warnings
+-- store:job drops from its statistics, once no row fails.
 local function warn_once(view, text)
   local message, given = ("view %s: %s"):format(view.name, text), view.summary.warnings
   if not given[message] then view.job.run.notify(message, "warning", "failing_row") end
