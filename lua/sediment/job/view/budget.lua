@@ -57,14 +57,15 @@ function budget.ask_to_continue(job)
   return os.clock() < run.overtime_end
 end
 
---- For a long loop during the start. Once the timeout of the program's call has passed, this ends
---- the run, and the next one continues the loop.
+--- For a long loop during the start. Once the timeout of the program's call has passed, this raises
+--- RESTART. The host then starts another run, which continues the loop.
 ---@param job sediment.view.job
 function budget.end_run_if_late(job)
   local run = job.run
   job.pace()
   if run.now() < run.return_at then return end
   run.is_script_current = true -- The next run need not load the script again.
+  -- One such loop is in repair.lua. A run that ends in any other way drops its progress.
   run.repair_progress_for_next_run = run.options.repair_progress
   errors.fail(RESTART, "the start of the views continues")
 end

@@ -13,8 +13,8 @@ local memo_files = {}
 --- Takes one step of the build. Returns "done" at its end, and also if another process is in the
 --- way. An ordinary read of the table then finishes the file.
 ---@param map any the table's file, which keeps all that the steps have built
----@param progress table empty at first. It only notes where the build may end, so that other
---- writers cannot prolong it. Starting again with an empty table loses no work
+---@param progress table empty at first. The C code keeps two numbers there, so that other writers
+--- cannot prolong the build. Starting again with an empty table loses no work
 ---@return "more"|"done"
 function memo_files.build_step(map, progress)
   local may_wait = false
@@ -52,18 +52,21 @@ local function build(job, map)
   map:close()
 end
 
+-- A run that ends early must leave its open `map` to the next run, and the job must close it if
+-- there is none. runner.unlock closes all that is in `locks.views`, so the `map` is kept there.
+local function resume_build(job, name)
+  local options = job.run.options
+  local kept, key = options.locks.views, "file of " .. name
+  kept[key] = kept[key] or open_if_memo(options.store, name)
+  if kept[key] then build(job, kept[key]) end
+  kept[key] = nil
+end
+
 --- Builds each file that an interrupted first build has left missing. Call it before the memos are
 --- opened. It can take several runs.
 ---@param job sediment.view.job
 function memo_files.build_missing(job)
-  -- A run that ends early must leave its open `map` to the next one. `locks.views` lasts as long as
-  -- the job, which then closes its values. So the maps are kept beside the locks, by number.
-  local open_maps = job.run.options.locks.views
-  for i, name in ipairs(list_possible_memos(job)) do
-    open_maps[i] = open_maps[i] or open_if_memo(job.run.options.store, name)
-    if open_maps[i] then build(job, open_maps[i]) end
-    open_maps[i] = nil
-  end
+  for _, name in ipairs(list_possible_memos(job)) do resume_build(job, name) end
 end
 
 return memo_files

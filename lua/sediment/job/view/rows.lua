@@ -42,25 +42,31 @@ local function find_all_keys(view, id, old_facts, new_facts)
   return keys
 end
 
+local function update_groups(view, keys, cause, new_facts)
+  local row_has_group = next(memo.result_keys(new_facts)) ~= nil
+  local group_change = { cause = cause, row_has_group = row_has_group }
+  for key in pairs(keys) do groups.note_change(view, key, group_change) end
+end
+
+-- A key that the row had under an earlier script may still be in the view, as a stray that the pass
+-- has yet to remove. This removes it now.
+local function update_own_keys(view, keys, cause, new_facts)
+  local new_entries = memo.result_keys(new_facts)
+  for key in pairs(keys) do
+    local is_in_use = new_entries[key] or view:accounts_for(key) -- That also covers a map's value.
+    if not is_in_use then view.out:set(key, nil) end
+    unfinished_readers.note_change(view, key, cause)
+  end
+end
+
 -- Passes a change on to all of the row's keys, even if its results are the same as before. A pass
 -- may have visited the row's new value before its record arrived, and such a visit neither
--- publishes groups nor tells the view's readers. This also removes any key that the row had under
--- an earlier script, and that the pass has yet to remove as a stray.
+-- publishes groups nor tells the view's readers.
 local function update_all_keys(view, change, old_facts)
   local new_facts = view.ledger:results()
-  local new_keys = memo.result_keys(new_facts)
-  local group_change = { cause = change.cause, row_has_group = next(new_keys) ~= nil }
-  for key in pairs(find_all_keys(view, change.id, old_facts, new_facts)) do
-    if view.has_groups then
-      groups.note_change(view, key, group_change)
-    else
-      -- `new_keys` has only an index's entries, because the facts do not list a map's value. A key
-      -- outside `new_keys` may therefore still belong in the view, which `accounts_for` checks.
-      local is_stray = not (new_keys[key] or view:accounts_for(key))
-      if is_stray then view.out:set(key, nil) end
-      unfinished_readers.note_change(view, key, change.cause)
-    end
-  end
+  local keys = find_all_keys(view, change.id, old_facts, new_facts)
+  local update = view.has_groups and update_groups or update_own_keys
+  update(view, keys, change.cause, new_facts)
 end
 
 -- readiness.lua needs to know whether an empty view is empty on purpose, or only by failures.

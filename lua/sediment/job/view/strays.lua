@@ -29,13 +29,13 @@ end
 ---@param id string
 function strays.remove_deleted_row(view, id)
   if view.from:read(id) then return end
-  -- After an edit, a visit may keep the row's results (invariant 3), which is wrong if a user has
-  -- deleted it. The first call removes them in that case, and otherwise does nothing.
+  -- After an edit, the visit below may keep the row's results (invariant 3). That is right if the
+  -- edit itself has removed the row. If a user has, apply_missed_deletion removes them first.
   rows.apply_missed_deletion(view, id)
   rows.visit_in_pass(view, id)
 end
 
---- For a pass. Removes a key of the view if it is a stray.
+--- For a pass. Removes a key of the view if it is a stray, unless an edit protects it.
 ---@param view sediment.view
 ---@param key string
 function strays.remove(view, key)

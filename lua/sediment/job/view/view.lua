@@ -199,7 +199,7 @@ end
 
 --- Saves in the list FORMER the results that a visit has taken from a row. Users may still see
 --- their effect, in a published group or in a reader that is yet to be rebuilt. If the row is
---- deleted meanwhile, FORMER tells the job which keys to update (invariant 4).
+--- deleted meanwhile, FORMER tells the job which keys to update (invariant 1).
 ---@param id string
 ---@param facts string of those results
 function View:add_former_facts(id, facts)
