@@ -42,7 +42,7 @@ local function end_run_with_failure(job)
   errors.fail("script", "%s", job.failure)
 end
 
-local function find_failure(job)
+local function commit_and_find_failure(job)
   schedule.commit(job.run) -- failed_edit.describe needs the committed lists of failures.
   -- That commit can make a view busy again. Its rebuild then continues, so the edit has not failed.
   if job.busy_view then return nil end
@@ -53,13 +53,13 @@ end
 local function save_in_record(job)
   local was_loading = job.loading.state ~= "done"
   job.loading:note_caught_up()
-  -- find_failure has just committed all else, so only the record can be unsaved.
+  -- All writes were just committed. This flag forces another commit if the record has changed.
   job.run.unsaved = job.failure ~= nil or was_loading
   schedule.commit(job.run)
 end
 
 local function conclude(job)
-  job.failure = find_failure(job)
+  job.failure = commit_and_find_failure(job)
   job.rounds = nil
   save_in_record(job)
 

@@ -22,7 +22,8 @@ local function must_defer(call)
   -- A deletion must reach the view at once, since it may revoke a permission.
   if call.is_joined_row_deleted then return false end
   if call.has_failed or call.has_gap then return true end
-  -- Results from old values do no harm, because this view's own pass will compute them again.
+  -- Results from old values do no harm. The pass of a reader follows that of its upstream view,
+  -- and will compute them again.
   if call.has_results then return false end
   -- The row is about to lose its results. If it has read only the busy view that has just changed,
   -- that change explains the loss. In another busy view, it may have read an old value.
@@ -36,6 +37,16 @@ local function has_read_busy_view_besides(view, changed_view)
   return false
 end
 
+-- Whether the last call has looked up the changed key, as the call before it had.
+--
+-- An upstream view can lose a key without any deletion. Say that an edit changes its keys from "a"
+-- to "A", and makes its reader look up "A". The loss of "a" then means nothing to the reader.
+local function has_looked_up_again(view, change)
+  local new_facts = view.ledger:results()
+  local lists_with_this_row = memo.lists(new_facts)
+  return lists_with_this_row[change.list] ~= nil
+end
+
 local function is_joined_row_deleted(view, change)
   -- If an order is computed because its customer `ana` was written, these are "customers" and
   -- "ana". They are nil unless the change comes from a list of dependents.
@@ -45,14 +56,8 @@ local function is_joined_row_deleted(view, change)
   -- A deletion is always a certain change, so a tentative one is no deletion.
   if change.cause == "tentative change" then return false end
 
-  -- Say that an edit changes the keys of the upstream view `names` from "a" to "A", and makes its
-  -- reader look up "A". The key "a" then leaves `names`, although no row was deleted. So a missing
-  -- key of an upstream view counts as a deleted row only if the reader still looks it up.
-  local new_facts = view.ledger:results()
-  local is_still_looked_up = memo.lists(new_facts)[change.list]
   local is_key_of_view = view.job.by_name[joined_name] ~= nil
-  if is_key_of_view and not is_still_looked_up then return false end
-
+  if is_key_of_view and not has_looked_up_again(view, change) then return false end
   return not view:has_joined_row(joined_name, joined_key)
 end
 
@@ -77,11 +82,10 @@ end
 ---@param view sediment.view
 ---@param change sediment.view.row_change
 function deferrals.add(view, change)
-  -- This names the list in the row's facts, so that the row leaves it once it has new results.
-  local initial_value = memo.TENTATIVE
-  view:add_to_list(memo.DEFERRED, change.id, initial_value)
-  -- This adds the scan, and replaces the initial value if the change is certain.
-  scans.add_key(view, memo.DEFERRED, change.id, change.cause)
+  -- This names the list in the row's facts, so that the row leaves it once it has new results. A
+  -- row begins as tentative, because the next call can only turn that into certain.
+  view:add_to_list(memo.DEFERRED, change.id, memo.TENTATIVE)
+  scans.add_key(view, memo.DEFERRED, change.id, change.cause) -- This also adds the scan.
 end
 
 return deferrals

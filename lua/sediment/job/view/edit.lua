@@ -13,6 +13,7 @@ local edit = {}
 ---@field is_assumed boolean there may have been no edit. The script's text is the same, and its
 --- last build was by release 0.7.0, which saves no digest of the script's modules
 
+-- A `text_digest` covers only the script's file, and a `digest` also its modules (versions.lua).
 local function is_edited(view)
   return view.last_build ~= nil and view.last_build.digest ~= view.job.plan.digest
 end
@@ -84,8 +85,8 @@ local function show_edit_to_old_release(view)
   versions.save_last_build(view, { kind = build.kind, digest = full_digest, from = build.from })
 end
 
---- Sets `job.edit`, and each view's `last_build`, `may_have_map_values` and `edit`. Call it once
---- the views have their phases.
+--- Sets `job.edit`, and each view's `last_build`, `may_have_map_values` and `edit`. It also saves
+--- what a later start must know of the edit. Call it once the views have their phases.
 ---@param job sediment.view.job
 function edit.load(job)
   for _, view in ipairs(job.views) do

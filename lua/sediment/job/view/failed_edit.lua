@@ -15,7 +15,8 @@ local function do_all_groups_fail(view)
 end
 
 -- Even if no failure is blamed, an edit fails if the failures leave nothing of the view, since the
--- script is then the likely cause. Nothing is left in any of these cases:
+-- script is then the likely cause. Something must have begun to fail since the edit, and one of
+-- these must be true:
 --
 --  * The view is empty, and a failed change has removed a result since the edit.
 --  * The view is empty, and some group fails.
@@ -23,7 +24,7 @@ end
 --  * No group fails, but all rows do.
 local function fails_entirely(view)
   local new_failure = view.memo:get(memo.NEW_FAILURE)
-  if not new_failure then return false end -- Nothing has begun to fail since the edit.
+  if not new_failure then return false end
 
   local is_empty = view.out:is_committed_empty()
   local has_lost_results = new_failure == memo.LOST
@@ -32,7 +33,8 @@ local function fails_entirely(view)
   local has_failing_group = view.memo:has_key_in(memo.FAILED .. failures.GROUP_PREFIX)
   if has_failing_group then return is_empty or do_all_groups_fail(view) end
 
-  local failing_row_count, row_count = view.failure_count, view.from.kv:count()
+  local failing_row_count = view.failure_count -- No group fails, so it counts only rows.
+  local row_count = view.from.kv:count()
   return failing_row_count >= row_count
 end
 

@@ -113,8 +113,8 @@ function repair.find_repairable_views(job)
   local options, repairable = job.run.options, {}
   -- The options are passed from run to run, so a long trial resumes. Views are opened anew in each
   -- run, so each trial is stored by its view's place in the plan.
-  options.repair_progress = options.repair_progress or {}
-  local trials = options.repair_progress
+  local trials = options.repair_progress or {}
+  options.repair_progress = trials
 
   -- Each view has one of three outcomes:
   --  * No failure would empty it. It is repaired, if all of its upstream views are.

@@ -29,9 +29,11 @@ end
 ---@param id string
 function strays.remove_deleted_row(view, id)
   if view.from:read(id) then return end
-  -- After an edit, the visit below may keep the row's results (invariant 3). That is right if the
-  -- edit itself has removed the row. If a user has, apply_missed_deletion removes them first.
+  -- After an edit, a row can be missing for two reasons. If a user has deleted it, this removes its
+  -- results at once.
   rows.apply_missed_deletion(view, id)
+  -- If the edit has changed `from` or the upstream view, they are left to this visit, which may
+  -- keep them (invariant 3). Without an edit, the visit removes them.
   rows.visit_in_pass(view, id)
 end
 

@@ -176,7 +176,8 @@ local function for_edited_row(view, lost_facts)
 end
 
 --- Decides the visit of the last call's row, in any view that is being rebuilt. After "replace",
---- the caller must list the row's failure, or end an earlier one.
+--- the caller must list the row's failure, or end an earlier one. It does no harm that for_visit
+--- may have done so already.
 ---@param view sediment.view
 ---@param old_facts string
 ---@return sediment.view.outcome
