@@ -28,8 +28,8 @@ local change_outcome = {}
 local function is_blamed(failed_change)
   if not failed_change.is_update_of_joined_row then return false end
   if failed_change.is_still_blamed then return true end
-  -- The pass blames a failing row only if the row has a result to lose. If this change removes the
-  -- result first, the pass will see only bad data. So the failure is blamed now (invariant 2).
+  -- Say that the pass has not begun. It would blame the order's failure, because the order has a
+  -- result to lose. But this change removes that result first, so it blames instead (invariant 2).
   return failed_change.loses_result and failed_change.is_before_pass
 end
 
@@ -59,8 +59,8 @@ end
 local function counts_as_visit(view, change)
   if not (view.edit and change.cause == "tentative change") then return false end
   if view.call.failure then return true end
-  -- The call has succeeded, but a lookup may have missed a row that an upstream view lacks because
-  -- the edit has failed. To be safe, a failed edit in `view` or in any view before it counts.
+  -- A failed edit can leave an upstream view without some rows. A call that has looked into such a
+  -- view may then succeed with too few results. To be safe, a failure in any view so far counts.
   local may_have_looked_upstream = view.call.reads_views and view.call.lookup_count > 0
   return may_have_looked_upstream and failed_edit.is_in_view_or_earlier(view)
 end

@@ -72,7 +72,7 @@ function passes.has_tried_all_rows(view)
 end
 
 --- Whether a group can still have values of the old script, which this pass is about to replace.
---- That is so in an edited, busy view until the phases `rows` and `deleted` have ended.
+--- That is so in an edited, busy view until all rows were tried once, and in any phase `deleted`.
 ---@param view sediment.view
 ---@return boolean
 function passes.has_mixed_groups(view)

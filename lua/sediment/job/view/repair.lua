@@ -3,6 +3,9 @@
 -- A repair, which `--from earliest` asks for, accepts failing rows and removes their results. But a
 -- script that calls `ngx`, for example, fails on every row when `sediment run` runs it. So the job
 -- first tries the rows, without writing, until one of them has a result.
+--
+-- If none has, failures are the reason, with one exception. The view is empty on purpose if the
+-- function has succeeded for some row, and all failures were already known.
 local budget = require "sediment.job.view.budget"
 local errors = require "sediment.base.errors"
 local failures = require "sediment.job.view.failures"
@@ -26,8 +29,8 @@ local WOULD_EMPTY = "%s\n  in view %s\n  no row has a result, so this start woul
 
 -- Tries `reduce` on each group of the last call. Returns "result" if the view would have one.
 --
--- A failure of `reduce` always counts as new. The row's own function has succeeded, so with only
--- old failures the view would seem to be empty on purpose.
+-- A failure of `reduce` always counts as new. Its row has succeeded, so the exception above would
+-- otherwise apply.
 local function try_groups(view, trial, facts)
   for key in pairs(memo.result_keys(facts)) do
     if not view.reduce then return "result" end -- Without `reduce`, each group is a result.

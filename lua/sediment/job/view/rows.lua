@@ -43,8 +43,8 @@ local function find_all_keys(view, id, old_facts, new_facts)
 end
 
 local function update_groups(view, keys, cause, new_facts)
-  local row_has_group = next(memo.result_keys(new_facts)) ~= nil
-  local group_change = { cause = cause, row_has_group = row_has_group }
+  local row_has_any_group = next(memo.result_keys(new_facts)) ~= nil
+  local group_change = { cause = cause, row_has_any_group = row_has_any_group }
   for key in pairs(keys) do groups.note_change(view, key, group_change) end
 end
 

@@ -53,8 +53,8 @@ end
 -- Whether an earlier script's view, whose `from` was `old_input`, may be this view by an old name.
 local function may_be_renamed_view(view, old_input)
   if old_input == view.from.name then return true end
-  -- If this view reads an upstream view, the edit may have renamed both. `old_input` is then the
-  -- old name of the upstream view, which is no longer an input of the job.
+  -- An edit may rename a view and its upstream view together: `b from a` becomes `d from c`. The
+  -- old memo of `b` then has the input `a`, which the job no longer reads.
   return view.call.reads_views and not view.job.inputs[old_input]
 end
 
@@ -168,7 +168,7 @@ local function for_edited_row(view, lost_facts)
 
   local visit = describe_row_visit(view, lost_facts)
   local is_too_early = visit.loses_all_results and not passes.has_tried_all_rows(view)
-  if is_too_early then passes.request_next_pass(view) end -- This is the third rule above.
+  if is_too_early then passes.request_next_pass(view) end -- for_visit then returns "keep".
 
   local outcome = visit_outcome.for_visit(view, visit)
   if outcome == "keep" and visit.failure then save_lookups_of_failed_call(view) end
