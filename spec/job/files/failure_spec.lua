@@ -49,6 +49,19 @@ describe("a script file of store:job whose output fails", function()
       assert.matches("the job commits its record", stats.warnings[1])
     end)
 
+    it("has a job " .. title .. " continue if that write was to a line buffer", function()
+      local opening = "local out = io.open(PATH, 'w') out:setvbuf 'line'"
+      assert(fixture.drain(write(opening, fields .. DROPPING:format "type")))
+      assert.equal(3, committed())
+    end)
+
+    it("has a job " .. title .. " continue if that record has another error", function()
+      local top_level = [[local out = io.open(PATH, 'w')
+        local function reject(is_written) assert(is_written, "a bad record") end]]
+      local rejecting = fields .. "dead_letter = 'dead', " .. DROPPING:format "reject"
+      assert.equal(1, assert(fixture.drain(write(top_level, rejecting))).dead_letters)
+    end)
+
     it("has a job " .. title .. " commit nothing if that write makes a dead letter", function()
       local asserting = fields .. "dead_letter = 'dead', " .. DROPPING:format "assert"
       fixture.fails("io", "would retry", write("local out = io.open(PATH, 'w')", asserting))

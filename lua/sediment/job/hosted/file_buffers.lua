@@ -21,8 +21,8 @@ local WRITE_IGNORED = "a write to a file that the script opened has failed, and 
 local COMMAND_ENDED = "a command that the script writes to has ended, and the job commits " ..
   "records whose output it has not read; send them from on_batch"
 
---- How the script's last call has ended.
----@alias sediment.job.call_outcome "record returned"|"hook returned"|"raised"
+--- What the script has done after any failure of its own write.
+---@alias sediment.job.call_outcome "continued"|"raised"
 
 -- ---- one file ----
 
@@ -34,7 +34,7 @@ end
 
 -- A call of the script has dropped the output of earlier calls, which the script cannot restore.
 local function note_dropped_buffer(opened, message, outcome)
-  local is_left_to_script = opened.truncates and outcome ~= "raised"
+  local is_left_to_script = opened.truncates and outcome == "continued"
   if is_left_to_script then opened.warning = WRITE_IGNORED else opened:note_failure(message) end
 end
 
@@ -51,13 +51,10 @@ local function check_file(opened, file, outcome)
   local is_pipe = opened.paths[file] == nil
   local has_dropped_only_own_output = old_level == "empty" and buffer_mode == "full"
   if is_pipe or has_dropped_only_own_output then
-    if outcome ~= "raised" then opened.warning = WRITE_IGNORED end
+    if outcome == "continued" then opened.warning = WRITE_IGNORED end
     return
   end
   opened.has_lost_output[file] = true
-  -- glibc reports success for a line that it could not write.
-  local has_lost_record_unseen = buffer_mode == "line" and outcome == "record returned"
-  if has_lost_record_unseen then return opened:note_failure(file_failure.EARLIER_WRITE) end
   note_dropped_buffer(opened, file_failure.EARLIER_WRITE, outcome)
 end
 
@@ -72,7 +69,7 @@ local function flush_pipe(opened, file)
 end
 
 local function flush_file(opened, file)
-  check_file(opened, file, "hook returned")
+  check_file(opened, file, "continued")
   if not opened.is_writable[file] then return end
   local path = opened.paths[file]
   if not (path or opened.watched[file]) then return flush_pipe(opened, file) end
@@ -103,7 +100,7 @@ end
 -- The disk is checked when a buffer gets its first output, since the script may soon close the
 -- file. It is checked again before each flush.
 local function make_room_in(opened, file, old_level)
-  check_file(opened, file, "record returned")
+  check_file(opened, file, "continued")
   local level = opened.tracked[file]
   local has_first_output = old_level == "empty" and level == "filled"
   if not (has_first_output or level == "half full") then return true end

@@ -51,12 +51,13 @@ end
 --- failure: a second call might lack the text that the first has discarded, and a new run would
 --- lose `state`.
 ---@param message string
-function Files:check_failed_call(message)
+---@param has_dead_letters boolean the job continues after a record's error
+function Files:check_failed_call(message, has_dead_letters)
   local opened, reason = self.opened, core.take_enospc()
-  file_buffers.check(opened, "raised")
-  opened.opened_on_full_disk = nil
-
   local is_due_to_full_disk = reason and message:find(reason, 1, true)
+  local continues_past_other_error = has_dead_letters and not is_due_to_full_disk
+  file_buffers.check(opened, continues_past_other_error and "continued" or "raised")
+  opened.opened_on_full_disk = nil
   if is_due_to_full_disk then file_buffers.check_closed(opened) end
 end
 

@@ -46,7 +46,7 @@ local function watch_files(host, files, has_views)
   function host.find_full_disk() return file_buffers.flush_or_wait(files.opened) end
   function host.make_room() return files:make_room() end
   function host.watch_files(...) return files:watch_records(...) end
-  function host.check_files() file_buffers.check(files.opened, "hook returned") end
+  function host.check_files() file_buffers.check(files.opened, "continued") end
   function host.has_lost_output() return files:has_failed() end
   function host.begin_call() files:begin_call() end
   function host.end_call(has_failed) return files:end_call(has_failed) end
