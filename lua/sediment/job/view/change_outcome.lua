@@ -28,8 +28,8 @@ local change_outcome = {}
 local function is_blamed(failed_change)
   if not failed_change.is_update_of_joined_row then return false end
   if failed_change.is_still_blamed then return true end
-  -- Say that the pass has not begun. It would blame the order's failure, because the order has a
-  -- result to lose. But this change removes that result first, so it blames instead (invariant 2).
+  -- A pass blames a failure only if the order has a result to lose. If this change removes that
+  -- result before the pass, the pass misses the faulty edit. So blame it now (invariant 2).
   return failed_change.loses_result and failed_change.is_before_pass
 end
 

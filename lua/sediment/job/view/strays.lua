@@ -29,11 +29,10 @@ end
 ---@param id string
 function strays.remove_deleted_row(view, id)
   if view.from:read(id) then return end
-  -- After an edit, a row can be missing for two reasons. If a user has deleted it, this removes its
-  -- results at once.
+  -- A user's deletion must remove the results even after a faulty edit. This call does so only if
+  -- the edit cannot be why the row is missing.
   rows.apply_missed_deletion(view, id)
-  -- If the edit has changed `from` or the upstream view, they are left to this visit, which may
-  -- keep them (invariant 3). Without an edit, the visit removes them.
+  -- The visit removes any results that are left, unless an edit protects them (invariant 3).
   rows.visit_in_pass(view, id)
 end
 

@@ -167,8 +167,10 @@ local function for_edited_row(view, lost_facts)
   if view.has_groups and not view.call.failure then return "replace" end
 
   local visit = describe_row_visit(view, lost_facts)
+  -- This is the third rule. for_visit asks `passes` whether another pass is requested, and if so
+  -- keeps the results.
   local is_too_early = visit.loses_all_results and not passes.has_tried_all_rows(view)
-  if is_too_early then passes.request_next_pass(view) end -- for_visit then returns "keep".
+  if is_too_early then passes.request_next_pass(view) end
 
   local outcome = visit_outcome.for_visit(view, visit)
   if outcome == "keep" and visit.failure then save_lookups_of_failed_call(view) end
