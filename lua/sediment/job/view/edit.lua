@@ -49,6 +49,7 @@ local function find_edit(job)
 
   -- One commit completes all views of a script, so one of their builds stands for all.
   local last_build = edited_views[#edited_views].last_build
+  -- A build that has saved no digest of its modules has only that of its text.
   local lacks_only_modules = last_build.digest == job.plan.text_digest
   return { replacements = find_replacements(edited_views), is_assumed = lacks_only_modules }
 end
@@ -79,8 +80,8 @@ end
 local function show_edit_to_old_release(view)
   if not is_edited(view) then return end
   local build = view.last_build --[[@as sediment.view.build]]
-  local has_same_text = build.saved_digest == view.job.plan.text_digest
-  if not has_same_text then return end
+  local would_old_release_miss_edit = build.digest_in_complete == view.job.plan.text_digest
+  if not would_old_release_miss_edit then return end
   local full_digest = build.digest
   versions.save_last_build(view, { kind = build.kind, digest = full_digest, from = build.from })
 end

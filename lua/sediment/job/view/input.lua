@@ -33,8 +33,8 @@ local DECLINED = false
 ---@field reports_all_expiries boolean each row that expires gets a tombstone. That is so with the
 --- config `key.expiry`, and for a view of this job, whose rows never expire
 ---@field has_read_deadline boolean the job has read a row that would expire without a tombstone
----@field may_differ_from_file boolean the earlier values in the table's file may not be those that
---- the job has read. `read` sets it if the file is out of date, and repeats.lua on an expiry
+---@field may_differ_from_file boolean the job may have read a value that the table's file does not
+--- show. repeats.lua then cannot tell from that file that a record has changed nothing
 ---@field edge_cache? sediment.view.edge_cache
 ---@field recent_keys? sediment.view.recent_keys
 local Input = {}

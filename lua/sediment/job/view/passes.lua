@@ -8,12 +8,12 @@ local memo = require "sediment.job.view.memo"
 local passes = {}
 
 --- The first build of an empty `map` or `index`. Its phase `groups` has nothing to publish,
---- but is where a blank view gets its memo sorted (blank.lua).
+--- but a blank view gets its memo sorted just before that phase begins (blank.lua).
 passes.FIRST = "rows groups"
 
---- The first build of an empty `sum` or `collect`. It also looks for strays: if a change publishes
---- a group and a visit then empties it, the memo no longer has that group, so the phase `groups`
---- cannot remove it from the view.
+--- The first build of an empty `sum` or `collect`. Even this can leave a stray. Say that a change
+--- has published the group "x", whose only row then moves to "y". If the pass visits that row
+--- before the job reads its record, the memo loses "x". Only the phase `strays` then removes it.
 passes.FIRST_WITH_GROUPS = "rows groups strays"
 
 --- The usual rebuild. The phase `failed` comes last because it rarely writes. While it runs, the

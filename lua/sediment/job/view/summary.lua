@@ -102,9 +102,8 @@ function summary.line(name, counts)
   return LINE:format(name, counts.rows, text, counts.added, counts.changed, counts.removed)
 end
 
--- Gives a warning, unless the summary already lists it. It is only advice, so it must not keep an
--- alert firing. It therefore has the error code `failing_row`, the only one whose warnings
--- store:job drops from its statistics, once no row fails.
+-- store:job keeps a warning in its statistics, where it can keep an alert firing. It removes only
+-- those with the code `failing_row`, whenever no row fails. So mere advice borrows that code.
 local function warn_once(view, text)
   local message, given = ("view %s: %s"):format(view.name, text), view.summary.warnings
   if not given[message] then view.job.run.notify(message, "warning", "failing_row") end
