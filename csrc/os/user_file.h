@@ -31,8 +31,11 @@ bool sdm_user_file_has_path(int fd, const char *path);
 bool sdm_user_file_is_deleted(int fd);
 
 /* If a file that is write-only or appends no longer has that path, this opens the path in its
-** place, for appending. Returns whether it has. A deleted file is freed in either case. */
-bool sdm_user_file_reopen(int fd, const char *path, bool is_readable);
+** place, for appending. Returns why that has failed, or 0. A deleted file is freed either way. */
+int sdm_user_file_reopen(int fd, const char *path, bool is_readable);
+
+/* Appends the bytes if they fit, and never waits for a FIFO. Returns why some are left, or 0. */
+int sdm_user_file_append(const char *path, const char *bytes, size_t size, size_t *written);
 
 /* Returns a descriptor for sdm_user_file_matches, or -1, in which no file matches. */
 int sdm_user_directory_open(const char *path);

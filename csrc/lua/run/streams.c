@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdio_ext.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "lua/local.h"
 #include "os/user_file.h"
@@ -54,18 +55,72 @@ static int take_stream_error(lua_State *L) {
   return 3;
 }
 
-/* core.have_streams_changed(levels by file) -> whether one of them is closed, has failed, is half
-** full or has another level. It runs for each record of a job. */
-static int have_streams_changed(lua_State *L) {
-  luaL_checktype(L, 1, LUA_TTABLE);
+/* Returns the output that awaits a flush, or NULL. Only glibc shows it. */
+static const char *pending_output(FILE *stream) {
+#ifdef __GLIBC__
+  return stream->_IO_write_base;
+#else
+  (void)stream;
+  return NULL;
+#endif
+}
+
+/* A copy of a stream's buffer, since any write that fails drops the buffer itself. */
+typedef struct {
+  size_t size;
+  char bytes[BUFSIZ];
+} backup;
+
+static void save_backup(backup *copy, FILE *stream) {
+  const char *output = pending_output(stream);
+  size_t size = __fpending(stream);
+  copy->size = output && size <= sizeof copy->bytes ? size : 0;
+  if (copy->size > 0) memcpy(copy->bytes, output, copy->size);
+}
+
+/* core.new_stream_backup() -> an empty one */
+static int new_stream_backup(lua_State *L) {
+  backup *copy = lua_newuserdata(L, sizeof *copy);
+  copy->size = 0;
+  return 1;
+}
+
+/* core.save_stream_backup(backup, file). After a failure, the backup keeps what that has dropped. */
+static int save_stream_backup(lua_State *L) {
+  luaL_checktype(L, 1, LUA_TUSERDATA);
+  FILE *stream = open_stream(L, 2);
+  if (stream && !ferror(stream)) save_backup(lua_touserdata(L, 1), stream);
+  return 0;
+}
+
+/* core.read_stream_backup(backup) -> its text */
+static int read_stream_backup(lua_State *L) {
+  luaL_checktype(L, 1, LUA_TUSERDATA);
+  const backup *copy = lua_touserdata(L, 1);
+  lua_pushlstring(L, copy->bytes, copy->size);
+  return 1;
+}
+
+/* core.poll_streams(levels by file, backups by file) -> whether one of the files is closed, has
+** failed, is half full or has another level. If none is, it has updated their backups. It runs for
+** each record of a job. */
+static int poll_streams(lua_State *L) {
+  enum { LEVELS = 1, BACKUPS, KEY, VALUE };
+  luaL_checktype(L, LEVELS, LUA_TTABLE);
+  luaL_checktype(L, BACKUPS, LUA_TTABLE);
+  lua_settop(L, BACKUPS);
   bool has_changed = false;
   lua_pushnil(L);
-  while (!has_changed && lua_next(L, 1)) {
-    const char *old_level = luaL_checkstring(L, -1);
-    FILE *stream = open_stream(L, -2);
+  while (!has_changed && lua_next(L, LEVELS)) {
+    const char *old_level = luaL_checkstring(L, VALUE);
+    FILE *stream = open_stream(L, KEY);
     const char *level = stream && !ferror(stream) ? buffer_level(stream) : NULL;
     has_changed = !level || level == HALF_FULL || strcmp(level, old_level) != 0;
-    lua_pop(L, 1);
+    lua_pushvalue(L, KEY);
+    lua_rawget(L, BACKUPS);
+    backup *copy = lua_touserdata(L, -1);
+    if (copy && !has_changed) save_backup(copy, stream);
+    lua_settop(L, KEY);
   }
   lua_pushboolean(L, has_changed);
   return 1;
@@ -84,30 +139,69 @@ static bool overwrites(FILE *stream, size_t size) {
   return buffer_end >= 0 && sdm_user_file_can_overwrite(fileno(stream), end);
 }
 
-/* Returns why the stream cannot take that many bytes yet, or 0 if it can, or if no wait would help.
-** A readable file is not reopened here: its script may need the old contents, so it must fail. */
+/* Returns why the stream cannot take that many bytes yet, or 0. A readable file is not reopened
+** here, since its script may need the old contents. */
 static int prepare_write(FILE *stream, const char *path, size_t size) {
   int fd = fileno(stream);
   int error = sdm_user_file_check_write(fd, size);
   if (!error || overwrites(stream, size)) return 0;
-  if (!path || sdm_user_file_has_path(fd, path)) return error;
-  if (__freadable(stream)) return 0;
-  if (sdm_user_file_reopen(fd, path, false)) return sdm_user_file_check_write(fd, size);
-  return error == EPIPE ? error : 0; /* The reader of a FIFO may create it again. */
+  if (!path || __freadable(stream)) return error;
+  int open_error = sdm_user_file_reopen(fd, path, false);
+  if (!open_error) return sdm_user_file_check_write(fd, size);
+  return error == EPIPE ? error : open_error; /* The reader of a FIFO may create it again. */
 }
 
-/* core.flush_stream(file, path or nil) -> a message if that has failed. If the buffer does not fit,
-** it is dropped as a whole, so that the file does not end within a record. */
+/* How much of a buffer that was to end at this position is left after a failed flush. A pipe has
+** no position, but takes a buffer as a whole or not at all. */
+static size_t unwritten_size(FILE *stream, size_t size, off_t buffer_end) {
+  off_t left = buffer_end - lseek(fileno(stream), 0, SEEK_CUR);
+  return left > 0 && (size_t)left < size ? (size_t)left : size;
+}
+
+/* A failed fflush drops the buffer, so this puts back what the file has not taken. */
+static int flush_or_keep(FILE *stream) {
+  backup copy;
+  save_backup(&copy, stream);
+  off_t buffer_end = ftello(stream);
+  if (fflush(stream) == 0) return 0;
+  int error = errno;
+  size_t left = unwritten_size(stream, copy.size, buffer_end);
+  fwrite(copy.bytes + copy.size - left, 1, left, stream);
+  clearerr(stream);
+  return error;
+}
+
+/* core.flush_stream(file, path or nil) -> if that has failed, a message and whether the buffer is
+** lost. It writes no part of a buffer that it knows not to fit, as that would cut a record. */
 static int flush_stream(lua_State *L) {
   const char *path = luaL_optstring(L, 2, NULL);
   FILE *stream = open_stream(L, 1);
-  if (!stream) return 0;
-  size_t size = __fpending(stream);
-  int error = size > 0 ? prepare_write(stream, path, size) : 0;
-  if (error) __fpurge(stream);
-  if (fflush(stream) != 0) error = errno;
-  clearerr(stream);
-  return push_error(L, error);
+  if (!stream || __fpending(stream) == 0) return 0;
+  int error = prepare_write(stream, path, __fpending(stream));
+  if (!error) error = flush_or_keep(stream);
+  if (!error) return 0;
+  bool is_lost = __fpending(stream) == 0;
+  push_error(L, error);
+  lua_pushboolean(L, is_lost);
+  return 2;
+}
+
+/* core.drop_stream_buffer(file) */
+static int drop_stream_buffer(lua_State *L) {
+  FILE *stream = open_stream(L, 1);
+  if (stream) __fpurge(stream);
+  return 0;
+}
+
+/* core.append_to_file(path, text) -> if that has failed, a message and the text that is left */
+static int append_to_file(lua_State *L) {
+  size_t size, written;
+  const char *path = luaL_checkstring(L, 1), *text = luaL_checklstring(L, 2, &size);
+  int error = sdm_user_file_append(path, text, size, &written);
+  if (!error) return 0;
+  push_error(L, error);
+  lua_pushlstring(L, text + written, size - written);
+  return 2;
 }
 
 /* core.check_stream_space(file, path or nil, more bytes)
@@ -202,8 +296,13 @@ static int watch_close(lua_State *L) {
 
 const luaL_Reg sdml_streams_functions[] = {
     {"take_stream_error", take_stream_error},
-    {"have_streams_changed", have_streams_changed},
+    {"new_stream_backup", new_stream_backup},
+    {"save_stream_backup", save_stream_backup},
+    {"read_stream_backup", read_stream_backup},
+    {"poll_streams", poll_streams},
     {"flush_stream", flush_stream},
+    {"drop_stream_buffer", drop_stream_buffer},
+    {"append_to_file", append_to_file},
     {"check_stream_space", check_stream_space},
     {"reopen_stream", reopen_stream},
     {"is_stream_lost", is_stream_lost},

@@ -18,28 +18,57 @@ describe("a script file of store:job whose output fails", function()
   end)
   after_each(fixture.cleanup)
 
-  -- The file that the script has open is full, but no longer has that name, so no wait can help.
-  -- The job does not reopen it, because the script could read it.
-  local LOST_FILE = "local out = io.open(PATH, '%s+') os.remove(PATH)"
-
-  it("stops after a failed flush if a new run would empty its file", function()
-    fill_disk()
-    fixture.fails("io", 'would retry if .* mode "a"', write(LOST_FILE:format "w", EXPORT))
-    assert.equal(0, committed())
-  end)
-
-  it("stops after a failed flush if a new run would start its command again", function()
-    fill_disk()
-    local path = write(LOST_FILE:format "a" .. " io.popen('true', 'w'):close()", EXPORT)
-    fixture.fails("io", 'would retry if .* mode "a"', path)
-  end)
-
   -- The disk fills after the job has checked it, so the second record drops the first one's output.
-  local DROPPING = [[on_record = function(r)
-    local is_full = r.offset == 1
-    if is_full then require("sediment.core").reopen_stream(out, "/dev/full") end
-    %s(out:write(r.value:rep(is_full and 9000 or 1)))
-  end]]
+  local FILL = 'if r.offset == 1 then require("sediment.core").reopen_stream(out, "/dev/full") end'
+  local DROPPING = "on_record = function(r) " .. FILL ..
+    " %s(out:write(r.value:rep(r.offset == 1 and 9000 or 1))) end"
+
+  for mode, expected in pairs { a = "13", w = "3" } do
+    it("keeps its state if it ignores a write that drops a buffer of the mode " .. mode, function()
+      local counting = "commit_every = 1000, init = function() OUT = (OUT or 0) + 1 end, "
+      local opening = ("local out = io.open(PATH, '%s')"):format(mode)
+      local stats = assert(fixture.drain(write(opening, counting .. DROPPING:format "type")))
+      assert.same({ 3, 1, expected }, { committed(), rawget(_G, "OUT"), exported() })
+      assert.matches("the job commits its record", stats.warnings[1])
+    end)
+  end
+
+  it("keeps its state if a transient error follows such a write", function()
+    local top_level = [[local out = io.open(PATH, 'w') OUT = (OUT or 0) + 1
+      local function reject(is_written)
+        if not is_written then error(require("sediment.base.transient").note "a full store") end
+      end]]
+    local fields = "on_record = function(r) if has_failed then return end " .. FILL ..
+      " has_failed = r.offset == 1 reject(out:write(r.value:rep(has_failed and 9000 or 1))) end"
+    assert(fixture.drain(write("local has_failed " .. top_level, fields)))
+    assert.same({ 3, 1 }, { committed(), rawget(_G, "OUT") })
+  end)
+
+  it("appends the earlier output if an asserted write makes a dead letter", function()
+    local opening = "local out = io.open(PATH, 'a') OUT = (OUT or 0) + 1"
+    local path = write(opening, "dead_letter = 'dead', " .. DROPPING:format "assert")
+    assert.equal(1, assert(fixture.drain(path)).dead_letters)
+    assert.same({ 3, 1, "13" }, { committed(), rawget(_G, "OUT"), exported() })
+  end)
+
+  for title, calls in pairs {
+    ["a module's popen"] = "_G.io.popen('true'):close() assert(out:write(r.value))",
+    ["its own popen"] = "assert(out:write(r.value)) io.popen('true'):close()",
+  } do
+    it("loses nothing if " .. title .. " drops a buffer", function()
+      local export = "on_record = function(r) " .. FILL .. " " .. calls .. " end"
+      assert(fixture.drain(write("local out = io.open(PATH, 'a')", export)))
+      assert.same({ 3, "123" }, { committed(), exported() })
+    end)
+  end
+
+  it("restores the output of several records", function()
+    for n = 4, 6 do assert(input:append(nil, tostring(n))) end
+    local export = "on_record = function(r) " .. FILL:gsub("== 1", "== 4") ..
+      " if r.offset == 4 then out:flush() end out:write(r.value) end"
+    assert(fixture.drain(write("local out = io.open(PATH, 'a')", export)))
+    assert.equal("123456", exported())
+  end)
 
   for title, fields in pairs { ["without state"] = "", ["with tables"] = "tables = { n = {} }," } do
     it("has a job " .. title .. " continue if it ignores a write that drops a buffer", function()
@@ -190,9 +219,8 @@ describe("a script file of store:job whose output fails", function()
   end
 
   it("commits no earlier record after it has failed on a write", function()
-    fill_disk()
-    local export = "on_record = function(r) assert(out:write(('.'):rep(1 + r.offset * 9000))) end"
-    fixture.fails("script", "No space", write(LOST_FILE:format "w", export))
+    local path = write("local out = io.open(PATH, 'w')", DROPPING:format "assert")
+    fixture.fails("script", "No space", path)
     assert.equal(0, committed())
   end)
 
@@ -231,10 +259,9 @@ describe("a script file of store:job whose output fails", function()
   end
 
   it("commits no earlier record after an asserted close has dropped its output", function()
-    fill_disk()
-    local rotate = [[on_record = function(r) out:write(r.value)
-      if r.offset == 1 then assert(out:close()) end end]]
-    fixture.fails("script", "No space", write(LOST_FILE:format "a", rotate))
+    local rotate = "on_record = function(r) " .. FILL ..
+      " out:write(r.value) if r.offset == 1 then assert(out:close()) end end"
+    fixture.fails("script", "No space", write("local out = io.open(PATH, 'a')", rotate))
     assert.equal(0, committed())
   end)
 

@@ -18,7 +18,7 @@ describe("a script file of store:job whose output is full", function()
   end)
   after_each(fixture.cleanup)
 
-  it("repeats its records after a failed flush", function()
+  it("commits nothing until its flush has succeeded", function()
     fill_disk()
     local job = start(write("local out = io.open(PATH, 'a+')", EXPORT))
     assert.matches("cannot write to a file that the script opened", await_retry(job))
@@ -26,6 +26,54 @@ describe("a script file of store:job whose output is full", function()
     free_disk()
     assert(job:wait(60000))
     assert.equal("123", exported())
+  end)
+
+  -- No check foresees this failure: the address 0 is not mapped, so each write fails with EIO.
+  for title, padding in pairs { ["before a commit"] = 0, ["between records"] = 600 } do
+    it("keeps its buffer and its state through an I/O error " .. title, function()
+      assert(disk.run(("ln -s /proc/self/mem '%sout'"):format(directory)) == 0)
+      local export = "on_record = function(r) OUT = OUT + 1 out:write(r.value, (' '):rep(%d)) end"
+      local opening = "OUT = OUT or 0 local out = io.open(PATH, 'w')"
+      local job = start(write(opening, export:format(padding)))
+      assert.matches("Input/output error", await_retry(job))
+      assert(job:run(50))
+      assert.equal(0, committed())
+      free_disk()
+      assert(job:wait(60000))
+      assert.same({ "123", 3 }, { (exported():gsub(" ", "")), rawget(_G, "OUT") })
+    end)
+  end
+
+  for title, action in pairs {
+    ["a tick's flush"] = "out:flush()", ["a tick's close"] = "out:close() out = nil",
+    ["io.popen"] = "_G.io.popen('true'):close()",
+  } do
+    it("keeps its output and its state if " .. title .. " drops a waiting buffer", function()
+      fill_disk()
+      local fields = [[on_record = function(r)
+          out = out or io.open(PATH, 'a') out:write(r.value) OUT.records = OUT.records + 1
+        end,
+        tick_ms = 1, on_tick = function() if OUT.is_due then OUT.is_due = false %s end end]]
+      local job = start(write("local out OUT = OUT or { records = 0 }", fields:format(action)))
+      await_retry(job)
+      local seen = rawget(_G, "OUT")
+      seen.is_due = true
+      while seen.is_due do assert(job:run(5)) end
+      assert(job:run(50))
+      assert.same({ 0, "retrying" }, { committed(), job:stats().state })
+      free_disk()
+      assert(job:wait(60000))
+      assert.same({ "123", 3 }, { exported(), seen.records })
+    end)
+  end
+
+  it("continues in a new directory once that of a full file is deleted", function()
+    assert(disk.run(("cd '%s' && mkdir out && ln -s /dev/full out/a"):format(directory)) == 0)
+    local job = start(write("local out = assert(io.open(PATH .. '/a', 'w'))", EXPORT))
+    await_retry(job)
+    assert(disk.run(("rm -r '%sout'"):format(directory)) == 0)
+    assert(job:wait(60000))
+    assert.equal("123", disk.read(directory .. "out/a"))
   end)
 
   for title, fields in pairs {

@@ -45,9 +45,8 @@ end
 -- While the script's files cannot be flushed, the run keeps their buffers and waits. It waits
 -- between two records, because there even a run with an outbox is intact.
 
-local function find_full_disk(run)
-  return run.host.find_full_disk and run.host.find_full_disk()
-end
+-- Returns why some of those buffers are left.
+local function try_flush(run) return run.host.try_flush and run.host.try_flush() end
 
 --- Call it instead of `on_record`. It raises to end the loop over the records, and the next step
 --- then waits.
@@ -64,28 +63,24 @@ function schedule.make_room(run)
   if not has_room then run.space = "lacking" end
 end
 
---- Raises a transient failure while the disk of the script's files is full.
----@param run sediment.job.run
-function schedule.require_space(run)
-  local problem = find_full_disk(run)
-  run.space = problem and "awaited" or nil
+local function fail_transiently(problem)
   if problem then errors.fail("io", transient.note(problem)) end
+end
+
+-- The run survives this failure, and repeats the flush in its next step.
+local function flush_or_wait(run)
+  local problem = try_flush(run)
+  run.space = problem and "awaited" or nil
+  fail_transiently(problem)
 end
 
 --- Whether the run's last failure was a wait for space, and the disk has some by now.
 ---@param run sediment.job.run
 ---@return boolean
-function schedule.has_found_space(run) return run.space == "awaited" and not find_full_disk(run) end
+function schedule.has_found_space(run) return run.space == "awaited" and not try_flush(run) end
 
 -- A run with an outbox or a checkpoint can wait only in a commit that `commit_at_rest` has begun.
 local function can_wait(run) return not run.storage or run.is_at_rest end
-
--- Any other commit ends the run. Its flush would drop the buffers.
-local function require_space_to_commit(run)
-  if can_wait(run) then return schedule.require_space(run) end
-  local problem = find_full_disk(run)
-  if problem then errors.fail("io", transient.note(problem)) end
-end
 
 -- ---- commits ----
 
@@ -96,7 +91,7 @@ function schedule.write_out(run, is_last)
   if run.options.group or is_last then must(run.host.confirm_appends()) end
   if run.output then run.output:deliver() end
   for _, queue in pairs(run.letter_queues) do queue:flush() end
-  require_space_to_commit(run)
+  if can_wait(run) then flush_or_wait(run) else fail_transiently(try_flush(run)) end
   must(run.host.flush_output())
 end
 
@@ -114,7 +109,7 @@ function schedule.commit(run, is_last)
   if run.shipment and not run.shipment:send() then return false end
   if run.script.on_commit and (run.changed or is_last) then
     -- Each attempt would otherwise call it again.
-    if can_wait(run) then schedule.require_space(run) end
+    if can_wait(run) then flush_or_wait(run) end
     call_on_commit(run)
   end
   schedule.write_out(run, is_last)
@@ -141,7 +136,7 @@ end
 ---@param run sediment.job.run
 ---@return boolean
 function schedule.commit_if_affordable(run)
-  if find_full_disk(run) then
+  if try_flush(run) then
     run.space = "lacking"
     return false
   end
@@ -167,7 +162,7 @@ end
 -- `on_commit` may free the disk, or handle the failure of its own flush.
 local function is_on_commit_due_in_wait(run)
   if run.has_called_hook_in_wait then return false end
-  return run.script.on_commit and run.script.commit_every and run.changed and find_full_disk(run)
+  return run.script.on_commit and run.script.commit_every and run.changed
 end
 
 --- Begins a step after the disk was found full. Ticks continue, since they may free it.
@@ -175,11 +170,11 @@ end
 function schedule.await_space(run)
   run.space = "lacking"
   if run.tick_at and run.now() >= run.tick_at then tick(run) end
-  if is_on_commit_due_in_wait(run) then
+  if is_on_commit_due_in_wait(run) and try_flush(run) then
     run.has_called_hook_in_wait = true
     call_on_commit(run)
   end
-  schedule.require_space(run)
+  flush_or_wait(run)
   run.has_called_hook_in_wait = false
   if run.host.has_lost_output() then must(run.host.flush_output()) end -- This ends the run.
 end

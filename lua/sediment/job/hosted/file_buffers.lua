@@ -1,10 +1,12 @@
 -- Checks and flushes the buffers of a script's files, and notes when output is lost.
 --
 -- A write that fails drops the file's buffer, with the output of earlier records. So between two
--- records, the job flushes a buffer before it can overflow, or waits if its disk has no space.
+-- records, the job flushes a buffer before it can overflow. If that fails, it keeps the buffer and
+-- waits.
 --
 -- A failure that the script's own call reports is the script's to judge, since the file may be only
--- a debug log. If the script continues, the job repeats what it safely can, and otherwise warns.
+-- a debug log. If the script continues, so does the job, with a warning.
+-- buffer_backups.lua restores the output of earlier records, where it can.
 --
 -- An operator may delete or move a file to make space. The open file would keep that space, or take
 -- output that nobody can read. So if a file that has failed or waited has lost its name, the job
@@ -32,10 +34,9 @@ local function note_blocked(opened, file)
   core.reopen_stream(file, opened.paths[file])
 end
 
--- A call of the script has dropped the output of earlier calls, which the script cannot restore.
-local function note_dropped_buffer(opened, message, outcome)
-  local is_left_to_script = opened.truncates and outcome == "continued"
-  if is_left_to_script then opened.warning = WRITE_IGNORED else opened:note_failure(message) end
+-- Returns whether the job will write the earlier output that a call of the script has dropped.
+local function restore_buffer(opened, file)
+  return opened.appends[file] and opened.backups:restore(file, opened.paths[file])
 end
 
 local function check_file(opened, file, outcome)
@@ -43,70 +44,94 @@ local function check_file(opened, file, outcome)
   local old_level = opened.tracked[file]
   if old_level then opened.tracked[file] = level end
   if opened.opened_on_full_disk == file then opened.opened_on_full_disk = nil end
-  if not has_failed then return end
+  if not has_failed then return opened:back_up(file) end
   note_blocked(opened, file)
   if opened.watched[file] then return opened:note_failure(file_failure.EARLIER_WRITE) end
-  if not opened.is_writable[file] or buffer_mode == "no" then return end
+  if not opened.is_writable[file] then return end
 
-  local is_pipe = opened.paths[file] == nil
-  local has_dropped_only_own_output = old_level == "empty" and buffer_mode == "full"
-  if is_pipe or has_dropped_only_own_output then
-    if outcome == "continued" then opened.warning = WRITE_IGNORED end
+  local is_restored = restore_buffer(opened, file)
+  opened:back_up(file)
+  if buffer_mode == "no" then return end
+  if outcome == "continued" then
+    opened.warning = WRITE_IGNORED
     return
   end
-  opened.has_lost_output[file] = true
-  note_dropped_buffer(opened, file_failure.EARLIER_WRITE, outcome)
+  local is_pipe = opened.paths[file] == nil
+  local has_dropped_only_own_output = old_level == "empty" and buffer_mode == "full"
+  if is_restored or is_pipe or has_dropped_only_own_output then return end
+  opened:note_failure(file_failure.EARLIER_WRITE)
 end
 
--- Neither a wait nor a new run can help once the command has ended. The buffer then stays, so that
--- the script's own call reports the failure.
-local function flush_pipe(opened, file)
-  local reason = core.check_stream_space(file, nil, 0) or core.flush_stream(file)
-  if not reason then return end
-  local has_ended = core.check_stream_space(file, nil, 1)
-  if not has_ended then return opened:note_failure(file_failure.of_write(reason)) end
-  opened.warning = COMMAND_ENDED
+-- A hook has closed a waiting file in vain, which drops its buffer.
+local function note_failed_close(opened, file, outcome)
+  opened.is_waiting[file] = nil
+  if restore_buffer(opened, file) then return end
+  if outcome == "raised" then return opened:note_failure(CLOSED_WITHOUT_SPACE) end
+  opened.warning = WRITE_IGNORED
 end
 
-local function flush_file(opened, file)
-  check_file(opened, file, "continued")
-  if not opened.is_writable[file] then return end
-  local path = opened.paths[file]
-  if not (path or opened.watched[file]) then return flush_pipe(opened, file) end
+-- Neither a wait nor a new run can help then. The buffer stays, so that the script's own call
+-- reports the failure.
+local function has_command_ended(opened, file)
+  local is_pipe = opened.paths[file] == nil
+  return is_pipe and not opened.watched[file] and core.check_stream_space(file, nil, 1) ~= nil
+end
 
-  local reason = core.flush_stream(file, path)
-  if reason then
-    note_blocked(opened, file)
-    opened:note_failure(file_failure.of_write(reason))
-  end
+local function note_empty(opened, file)
   if opened.tracked[file] then opened.tracked[file] = "empty" end
-  opened.has_lost_output[file] = nil
-  opened:end_wait(file)
+  opened:back_up(file)
 end
 
--- Returns why an output cannot take its buffer now. After a loss, a new run will need space too.
-local function find_lack_of_space(opened, file)
-  local path, more_bytes = opened.paths[file], opened.has_lost_output[file] and 1 or 0
-  local reason = path and core.check_stream_space(file, path, more_bytes)
-  if reason then
-    opened:begin_wait(file)
-    note_blocked(opened, file)
-  else
-    opened:end_wait(file)
+-- Returns why the file has not taken its buffer.
+local function try_flush(opened, file)
+  local reason, is_lost = core.flush_stream(file, opened.paths[file])
+  if reason and has_command_ended(opened, file) then
+    opened.warning = COMMAND_ENDED
+    return nil
   end
+  if is_lost then opened:note_failure(file_failure.of_write(reason)) end
+  if not reason then note_empty(opened, file) end
   return reason
 end
 
--- The disk is checked when a buffer gets its first output, since the script may soon close the
--- file. It is checked again before each flush.
+-- Returns why the file could not take its buffer, or the next line of a line buffer.
+local function find_lack_of_space(opened, file)
+  local path = opened.paths[file]
+  return path and core.check_stream_space(file, path, 0)
+end
+
+-- Returns the reason, which is nil if the file need not wait.
+local function update_wait(opened, file, reason)
+  if not reason then return opened:end_wait(file) end
+  opened:begin_wait(file)
+  note_blocked(opened, file)
+  return reason
+end
+
+local function flush_or_wait(opened, file)
+  return update_wait(opened, file, try_flush(opened, file) or find_lack_of_space(opened, file))
+end
+
+local function flush_or_drop(opened, file)
+  local reason = try_flush(opened, file)
+  opened:end_wait(file)
+  if not reason then return end
+  core.drop_stream_buffer(file)
+  note_empty(opened, file)
+  note_blocked(opened, file)
+  opened:note_failure(file_failure.of_write(reason))
+end
+
+-- Returns why the file must wait. The disk is also checked when a buffer gets its first output,
+-- since the script may soon close the file.
 local function make_room_in(opened, file, old_level)
   check_file(opened, file, "continued")
   local level = opened.tracked[file]
-  local has_first_output = old_level == "empty" and level == "filled"
-  if not (has_first_output or level == "half full") then return true end
-  if find_lack_of_space(opened, file) then return false end
-  if level == "half full" then flush_file(opened, file) end
-  return true
+  if level == "half full" then return flush_or_wait(opened, file) end
+  local was_emptied = old_level == "empty" or opened.was_blocked[file]
+  local has_first_output = was_emptied and level == "filled"
+  if not has_first_output then return nil end
+  return update_wait(opened, file, find_lack_of_space(opened, file))
 end
 
 -- ---- all files ----
@@ -119,11 +144,11 @@ function file_buffers.make_room(opened)
   for file, old_level in pairs(opened.tracked) do
     if io_type(file) ~= "file" then
       opened.tracked[file] = nil
-    elseif not make_room_in(opened, file, old_level) then
+    elseif make_room_in(opened, file, old_level) then
       has_room = false
     end
   end
-  return has_room
+  return has_room and not opened.backups:has_dropped()
 end
 
 --- Call it around any other call of one of the script's functions.
@@ -133,12 +158,8 @@ function file_buffers.check(opened, outcome)
   for file, is_writable in pairs(opened.is_writable) do
     if is_writable and io_type(file) == "file" then check_file(opened, file, outcome) end
   end
-  -- A hook may have closed a waiting file in vain, which drops its buffer.
   for file in pairs(opened.is_waiting) do
-    if io_type(file) ~= "file" then
-      opened.is_waiting[file] = nil
-      note_dropped_buffer(opened, CLOSED_WITHOUT_SPACE, outcome)
-    end
+    if io_type(file) ~= "file" then note_failed_close(opened, file, outcome) end
   end
 end
 
@@ -160,28 +181,37 @@ function file_buffers.check_closed(opened)
   end
 end
 
----@param opened sediment.job.opened_files
-function file_buffers.flush(opened)
-  for file in pairs(opened.is_writable) do
-    if io_type(file) == "file" then flush_file(opened, file) end
-  end
-  if opened.opened_on_full_disk then opened.warning = WRITE_IGNORED end
-  opened.opened_on_full_disk = nil
-end
-
---- Flushes each buffer that fits, one by one, since several may need the same free block. Returns a
---- message if any is left. A flush would drop that one, and only a new run could write it again.
+--- Flushes the buffers one by one, since several may need the same free block. Returns a message if
+--- any is left, for which the job must wait.
 ---@param opened sediment.job.opened_files
 ---@return string?
 function file_buffers.flush_or_wait(opened)
-  local failure
+  file_buffers.check(opened, "continued")
+  local reason = opened.backups:write_dropped()
   for file, is_writable in pairs(opened.is_writable) do
     if is_writable and io_type(file) == "file" then
-      local reason = find_lack_of_space(opened, file)
-      if reason then failure = file_failure.of_write(reason) else flush_file(opened, file) end
+      reason = flush_or_wait(opened, file) or reason
     end
   end
-  return failure
+  return reason and file_failure.of_write(reason)
+end
+
+--- Leaves every buffer empty, and notes a failure for the output that it could not write.
+---@param opened sediment.job.opened_files
+function file_buffers.flush_or_drop(opened)
+  for file in pairs(opened.is_writable) do
+    if io_type(file) == "file" then check_file(opened, file, "continued") end
+  end
+  local reason = opened.backups:write_dropped()
+  if reason then
+    opened.backups:forget_dropped()
+    opened:note_failure(file_failure.of_write(reason))
+  end
+  for file, is_writable in pairs(opened.is_writable) do
+    if is_writable and io_type(file) == "file" then flush_or_drop(opened, file) end
+  end
+  if opened.opened_on_full_disk then opened.warning = WRITE_IGNORED end
+  opened.opened_on_full_disk = nil
 end
 
 return file_buffers

@@ -39,17 +39,18 @@ function Files:make_room() return file_buffers.make_room(self.opened) and not se
 ---@param on_full_disk function is called instead if there is none
 ---@return function
 function Files:watch_records(on_record, on_full_disk)
-  local opened, have_changed = self.opened, core.have_streams_changed
+  local opened, poll = self.opened, core.poll_streams
+  local tracked, backups = opened.tracked, opened.backups.by_file
   return function(record, state)
-    local needs_check = opened.has_outputs and have_changed(opened.tracked)
+    local needs_check = opened.has_outputs and poll(tracked, backups)
     if needs_check and not self:make_room() then return on_full_disk() end
     return on_record(record, state)
   end
 end
 
---- Call it right after a function of the script has failed. Even a full disk is then no transient
---- failure: a second call might lack the text that the first has discarded, and a new run would
---- lose `state`.
+--- Call it right after a function of the script has raised an error that is not transient. Even a
+--- full disk is then no transient failure: a second call might lack the text that the first has
+--- discarded, and a new run would lose `state`.
 ---@param message string
 ---@param has_dead_letters boolean the job continues after a record's error
 function Files:check_failed_call(message, has_dead_letters)
@@ -76,7 +77,7 @@ end
 ---@return true?, string?, string?
 function Files:flush(notify)
   local opened = self.opened
-  file_buffers.flush(opened)
+  file_buffers.flush_or_drop(opened)
   local warning = opened.warning
   opened.warning = nil
   if not self:has_failed() then
@@ -92,7 +93,7 @@ end
 --- that it has done since its last commit.
 ---@return string?
 function Files:forget_failures()
-  file_buffers.flush(self.opened)
+  file_buffers.flush_or_drop(self.opened)
   local failure = self:has_failed() and self.opened.last_failure or nil
   self.known_failures = self.opened.failures
   return failure

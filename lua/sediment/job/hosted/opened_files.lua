@@ -2,6 +2,7 @@
 --
 -- They are listed by the script's path, because it may keep one in a global, and so use a file that
 -- sediment.job_script or another of its jobs has opened. Most of the lists are weak.
+local BufferBackups = require "sediment.job.hosted.buffer_backups"
 local close_watch = require "sediment.job.hosted.close_watch"
 local core = require "sediment.core"
 local file_failure = require "sediment.base.file_failure"
@@ -24,11 +25,12 @@ local TRACKED_MAX = 16 -- Each tracked file is checked before each record.
 ---
 --- For file_buffers.lua:
 ---@field tracked table<file*, sediment.job.buffer_level> as of the last check of each
----@field has_lost_output table<file*, true> since the last flush
 ---@field warning? string of output that the next commit lacks, because it is left to the script
 ---@field opened_on_full_disk? file* until its first check, which misses it if it is closed by then
 ---@field was_blocked table<file*, true> those that have failed or waited since the last commit
 ---@field is_waiting table<file*, true> those whose buffers wait for disk space
+---@field appends table<file*, boolean> it has the mode "a" or "a+"
+---@field backups sediment.job.buffer_backups
 ---
 --- For `on_batch`:
 ---@field callers table<sediment.job.files, true> the jobs that are in such a call
@@ -51,9 +53,10 @@ function OpenedFiles.of(path)
     failures = 0,
     chunks = weak_set(),
     tracked = weak_set(),
-    has_lost_output = weak_set(),
     was_blocked = weak_set(),
     is_waiting = {},
+    appends = weak_set(),
+    backups = BufferBackups.new(),
     callers = weak_set(),
     watched = weak_set(),
   }, OpenedFiles)
@@ -125,12 +128,28 @@ function OpenedFiles:stop_watching()
   return has_open_file
 end
 
+-- ---- backups ----
+
+--- Only a file that is tracked or waits has a backup. Another's would lack later records.
+---@param file file*
+function OpenedFiles:back_up(file)
+  local stays_current = self.tracked[file] or self.is_waiting[file]
+  if self.appends[file] and stays_current then self.backups:save(file) end
+end
+
+function OpenedFiles:back_up_all()
+  for file in pairs(self.tracked) do
+    if io_type(file) == "file" then self:back_up(file) end
+  end
+end
+
 -- ---- waits for space ----
 
 --- A hook may free the disk and then close the file. Only a `close` that succeeds ends the wait.
 ---@param file file*
 function OpenedFiles:begin_wait(file)
   self.is_waiting[file] = true
+  self:back_up(file)
   if self.watched[file] then return end -- A file has only one observer.
   close_watch.start(file, function(has_failed_write, is_closed)
     if is_closed and not has_failed_write then self.is_waiting[file] = nil end
@@ -139,8 +158,10 @@ end
 
 ---@param file file*
 function OpenedFiles:end_wait(file)
-  if self.is_waiting[file] and not self.watched[file] then close_watch.stop(file) end
+  if not self.is_waiting[file] then return end
+  if not self.watched[file] then close_watch.stop(file) end
   self.is_waiting[file] = nil
+  if not self.tracked[file] then self.backups:remove(file) end
 end
 
 -- ---- opening ----
@@ -169,6 +190,7 @@ function OpenedFiles:add(path, mode, file, ...)
   if io_type(file) ~= "file" then return file, ... end
   local is_writable = type(mode) == "string" and mode:find "[wa+]" ~= nil
   self.paths[file], self.is_writable[file] = path, is_writable
+  self.appends[file] = is_writable and mode:find "^a" ~= nil
   self.has_opened = true
   if is_writable then disable_compiler(self) end
   if is_writable and path then -- A pipe needs no space, so it is not checked between records.

@@ -139,7 +139,8 @@ function script_argument.check(path, scheduler)
   if not compiled then return nil, message, code end
   compiled.created:begin_check()
   message, code = find_problem(compiled.file, scheduler)
-  file_buffers.flush(compiled.opened) -- Each forked worker would write its copy of a buffer.
+  -- Each forked worker would write its copy of a buffer.
+  file_buffers.flush_or_drop(compiled.opened)
   compiled.created:end_check(compiled.opened)
   if message then return nil, message, code end
   return compiled

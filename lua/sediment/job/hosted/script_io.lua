@@ -26,11 +26,18 @@ function WRAPPERS.open(opened, open, created)
   end
 end
 
+-- The output that popen has flushed must leave the backups.
+local function after_popen(opened, ...)
+  opened:back_up_all()
+  return ...
+end
+
 function WRAPPERS.popen(opened, popen)
   return function(...)
     local mode = select(2, ...)
     if mode == "w" then opened.truncates = true end -- The command may be `gzip > FILE`.
-    return opened:add(nil, mode, popen(...))
+    opened:back_up_all() -- It flushes every file, and reports no failure of that.
+    return opened:add(nil, mode, after_popen(opened, popen(...)))
   end
 end
 
