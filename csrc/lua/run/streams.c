@@ -85,7 +85,7 @@ static int new_stream_backup(lua_State *L) {
   return 1;
 }
 
-/* core.save_stream_backup(backup, file). After a failure, the backup keeps what that has dropped. */
+/* core.save_stream_backup(backup, file). After a failure, the backup keeps what was dropped. */
 static int save_stream_backup(lua_State *L) {
   luaL_checktype(L, 1, LUA_TUSERDATA);
   FILE *stream = open_stream(L, 2);
