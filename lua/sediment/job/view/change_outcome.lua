@@ -59,8 +59,9 @@ end
 local function counts_as_visit(view, change)
   if not (view.edit and change.cause == "tentative change") then return false end
   if view.call.failure then return true end
-  -- A failed edit can leave an upstream view without some rows. A call that has looked into such a
-  -- view may then succeed with too few results. To be safe, a failure in any view so far counts.
+  -- Upstream views precede this view in the plan, and a failed edit can leave them without some
+  -- rows. A call that has looked into one may then succeed with too few results. To be safe, this
+  -- tests the view and all earlier views of the plan, not only those that the call has read.
   local may_have_looked_upstream = view.call.reads_views and view.call.lookup_count > 0
   return may_have_looked_upstream and failed_edit.is_in_view_or_earlier(view)
 end

@@ -82,8 +82,8 @@ end
 ---@param view sediment.view
 ---@param change sediment.view.row_change
 function deferrals.add(view, change)
-  -- This names the list in the row's facts, so that the row leaves it once it has new results. A
-  -- row begins as tentative, because the next call can only turn that into certain.
+  -- `scans.add_key` can turn a tentative row into a certain one, but never back, so a row joins the
+  -- list as tentative. `add_to_list` also makes the row leave the list once it has new results.
   view:add_to_list(memo.DEFERRED, change.id, memo.TENTATIVE)
   scans.add_key(view, memo.DEFERRED, change.id, change.cause) -- This also adds the scan.
 end

@@ -85,7 +85,8 @@ local function readers_need_old_facts(view) return view.job.edit and view.has_un
 function phases.memo(view, after)
   return visit_keys(view, { kv = view.memo.kv, prefix = "", after = after }, function(_, key)
     local text = view.memo:get(key)
-    -- Facts from FORMER are appended to the same key again, so it must be cleared first.
+    -- `keep_as_former_facts` appends to the row's key in FORMER, which may be `key` itself. So
+    -- clear `key` first, or the saved facts would be deleted with it.
     clear_memo_key(view, key)
     if readers_need_old_facts(view) then keep_as_former_facts(view, key, text) end
   end)

@@ -15,8 +15,8 @@ local records = {}
 
 local NEVER = math.huge -- an offset that no record reaches
 
---- What the job knows of the partition that some records come from. Each line below divides the
---- partition at one offset, with which its second part begins. The three offsets are independent:
+--- A record's offset decides how the job handles it. The job compares it with three independent
+--- offsets of its partition. A record at exactly such an offset belongs to the right-hand side:
 ---
 ---   |--- own writes, or checked ---| first_outside_offset |---- may be outside writes ----->
 ---   |--- passed to the readers ----| first_change_offset  |----- yet to be passed on ------>
@@ -58,7 +58,9 @@ end
 -- Computes the record's key again. That changes nothing if the record was the job's own after all.
 local function undo_outside_write(view, record)
   view.handled_output:note(record.partition, record.offset)
-  view.job.must_flush_views = true -- The record must be durable before a position passes it.
+  -- The other writer may not have flushed this record. The next commit flushes it first, or a power
+  -- failure could leave the job's position past the end of the view's log.
+  view.job.must_flush_views = true
   -- A repair that is still emptying the memo ignores changes. It checks all keys later, and so does
   -- a full pass that is yet to begin.
   local will_rebuild_check_key = view.state.ignores_changes or passes.is_before_full_pass(view)

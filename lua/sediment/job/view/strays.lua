@@ -29,8 +29,9 @@ end
 ---@param id string
 function strays.remove_deleted_row(view, id)
   if view.from:read(id) then return end
-  -- A user's deletion must remove the results even after a faulty edit. This call does so only if
-  -- the edit cannot be why the row is missing.
+  -- An edit can make a row go missing too, if it changes `from` or if `from` is one of the job's
+  -- views. Otherwise a user has deleted the row, and this call removes its results even after a
+  -- faulty edit.
   rows.apply_missed_deletion(view, id)
   -- The visit removes any results that are left, unless an edit protects them (invariant 3).
   rows.visit_in_pass(view, id)

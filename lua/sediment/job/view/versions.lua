@@ -95,7 +95,8 @@ function versions.find_rebuild_reason(view)
   if is_other_group then return "another group has built the views" end
   if version.digest ~= job.plan.digest then return "the script has changed" end
   if version.logs ~= digest_of_logs(job) then return versions.NEW_LOGS end
-  -- Equal digests rule out an edit only if the script has a file or a `schema` to be digested.
+  -- A script that is passed as a table has no text to digest. Its digest shows an edit of a
+  -- function only through `schema`, a field that the script's author changes with each edit.
   if job.plan.can_detect_edits then return nil end
   return "a script without a file or a schema may have changed"
 end
