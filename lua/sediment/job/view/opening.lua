@@ -74,8 +74,8 @@ local function was_removed(job, view_name, old_memo)
   return version ~= nil and version.consumer_group == job.run.options.group
 end
 
--- A view that an edit has renamed looks for its earlier failures in the old memos. So the job keeps
--- each memo that lists a failure and knows the `from` of a complete build, and closes the others.
+-- Nothing saves a renamed view's old name, so visit_outcome.lua guesses by `from` which old memo
+-- has the view's earlier failures. A memo stays open for that if it has a failure and a `from`.
 local function keep_or_close(job, old_memo)
   local next_failure = old_memo:range { prefix = memo.FAILED }
   local has_failure = next_failure() ~= nil

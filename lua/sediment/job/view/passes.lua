@@ -11,9 +11,9 @@ local passes = {}
 --- but a blank view gets its memo sorted just before that phase begins (blank.lua).
 passes.FIRST = "rows groups"
 
---- The first build of an empty `sum` or `collect`. Even this can leave a stray. Say that a change
---- has published the group "x", whose only row then moves to "y". If the pass visits that row
---- before the job reads its record, the memo loses "x". Only the phase `strays` then removes it.
+--- The first build of an empty `sum` or `collect`. A group that the phase `rows` empties is deleted
+--- only from the memo, so the phase `groups` does not find it. If a change has published that group
+--- earlier in the build, the phase `strays` must remove it from the view.
 passes.FIRST_WITH_GROUPS = "rows groups strays"
 
 --- The usual rebuild. The phase `failed` comes last because it rarely writes. While it runs, the

@@ -102,8 +102,8 @@ function summary.line(name, counts)
   return LINE:format(name, counts.rows, text, counts.added, counts.changed, counts.removed)
 end
 
--- store:job keeps a warning in its statistics, where it can keep an alert firing. It removes only
--- those with the code `failing_row`, whenever no row fails. So mere advice borrows that code.
+-- store:job removes warnings with the code `failing_row` from `stats.warnings` whenever no row
+-- fails. These warnings are only advice, so they use that code to avoid keeping an alert firing.
 local function warn_once(view, text)
   local message, given = ("view %s: %s"):format(view.name, text), view.summary.warnings
   if not given[message] then view.job.run.notify(message, "warning", "failing_row") end

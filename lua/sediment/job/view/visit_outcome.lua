@@ -5,8 +5,8 @@
 --    (invariant 2).
 --  * No result is removed while the edit has failed, or while another pass is requested
 --    (invariant 3).
---  * The edit may still fail on a row that is yet to be tried. So a visit that would take all
---    results from a row before then requests another pass, and the second rule keeps them.
+--  * No row loses all of its results until all rows have been tried, since the edit may yet fail.
+--    Such a visit requests another pass, so the second rule keeps the results.
 --
 -- Whenever an old result stays, the next pass decides again.
 local errors = require "sediment.base.errors"
@@ -88,8 +88,8 @@ local function may_remove_results(view)
   return not passes.has_next_pass(view) and not failed_edit.is_in_view_or_earlier(view)
 end
 
--- Returns a fact for each entry or group that the row had before the call, and has no longer. Only
--- the keys of these facts are read later, so a lost group is written in the form of an entry too.
+-- Returns the facts for the list FORMER: one for each entry or group that the row has lost in this
+-- call. rows.lua reads only their keys, so a lost group is written as an entry too.
 local function find_lost_facts(view, old_facts)
   local new_facts = view.ledger:results()
   if old_facts == new_facts or old_facts == "" then return "" end
