@@ -10,11 +10,12 @@ local steps = require "sediment.table.shared.update_steps"
 
 local memo_files = {}
 
---- Takes one step of the build. Returns "done" at its end, and also if another process is in the
---- way. An ordinary read of the table then finishes the file.
+--- Takes one step of the build, without waiting for the table's lock. Returns "done" at the end,
+--- and also if the step cannot continue, as when another process has the lock. An ordinary read of
+--- the table then finishes the file.
 ---@param map any the table's file, which keeps all that the steps have built
----@param progress table empty at first. The C code keeps two numbers there, so that other writers
---- cannot prolong the build. Starting again with an empty table loses no work
+---@param progress table notes when the steps began, so that they end however fast others append to
+--- the log. It is empty at first. Starting again with an empty table loses no work
 ---@return "more"|"done"
 function memo_files.build_step(map, progress)
   local may_wait = false
@@ -52,8 +53,8 @@ local function build(job, map)
   map:close()
 end
 
--- A run that ends early must leave its open `map` to the next run, and the job must close it if
--- there is none. runner.unlock closes all that is in `locks.views`, so the `map` is kept there.
+-- `locks.views` lasts from run to run, and runner.unlock closes its entries after the last run. The
+-- open `map` is kept there, so that the next run can resume an unfinished build.
 local function resume_build(job, name)
   local options = job.run.options
   local kept, key = options.locks.views, "file of " .. name

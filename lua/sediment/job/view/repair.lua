@@ -29,8 +29,8 @@ local WOULD_EMPTY = "%s\n  in view %s\n  no row has a result, so this start woul
 
 -- Tries `reduce` on each group of the last call. Returns "result" if the view would have one.
 --
--- A failure of `reduce` always counts as new. Its row has succeeded, so the exception above would
--- otherwise apply.
+-- `reduce` is tried only for a row that has succeeded, which sets `has_success`. So its failure
+-- always counts as new, or a view in which `reduce` always fails would seem empty on purpose.
 local function try_groups(view, trial, facts)
   for key in pairs(memo.result_keys(facts)) do
     if not view.reduce then return "result" end -- Without `reduce`, each group is a result.
