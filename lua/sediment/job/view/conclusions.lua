@@ -32,7 +32,11 @@ local function new_rounds(job)
     ends = function() return ends.of(run.source.topics) end,
     has_reached = function(goal) return ends.reached(goal, run.source:positions()) end,
     commit = function() schedule.commit(run) end,
-    status = function() return not job.busy_view and job.status or nil end,
+    status = function()
+      -- A round's commit can resume a rebuild. Without a status, the round does not end.
+      if job.busy_view then return nil end
+      return job.status
+    end,
   })
 end
 
@@ -52,8 +56,8 @@ end
 -- The job's record says whether an edit has failed, and whether the inputs are loading.
 local function save_in_record(job)
   local was_loading = job.loading.state ~= "done"
-  job.loading:note_caught_up()
-  -- All writes were just committed. This flag forces another commit if the record has changed.
+  job.loading:note_caught_up() -- The state "catching up" becomes "done".
+  -- All writes were just committed, so force another commit if the record may have changed.
   job.run.unsaved = job.failure ~= nil or was_loading
   schedule.commit(job.run)
 end

@@ -82,10 +82,10 @@ end
 ---@param view sediment.view
 ---@param change sediment.view.row_change
 function deferrals.add(view, change)
-  -- `scans.add_key` can turn a tentative row into a certain one, but never back, so a row joins the
-  -- list as tentative. `add_to_list` also makes the row leave the list once it has new results.
+  -- Name the list in the row's facts, so that the row leaves it when its results are replaced.
   view:add_to_list(memo.DEFERRED, change.id, memo.TENTATIVE)
-  scans.add_key(view, memo.DEFERRED, change.id, change.cause) -- This also adds the scan.
+  -- Add the scan that computes the row again. If the change is certain, this replaces TENTATIVE.
+  scans.add_key(view, memo.DEFERRED, change.id, change.cause)
 end
 
 return deferrals

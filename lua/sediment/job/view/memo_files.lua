@@ -14,13 +14,13 @@ local memo_files = {}
 --- and also if the step cannot continue, as when another process has the lock. An ordinary read of
 --- the table then finishes the file.
 ---@param map any the table's file, which keeps all that the steps have built
----@param progress table notes when the steps began, so that they end however fast others append to
---- the log. It is empty at first. Starting again with an empty table loses no work
+---@param goal table pass an empty one, and then the same one again. The first step notes in it how
+--- far the file must get, so that later appends cannot prolong the build
 ---@return "more"|"done"
-function memo_files.build_step(map, progress)
+function memo_files.build_step(map, goal)
   local may_wait = false
   local status
-  status, progress.build, progress.cut = map:step(may_wait, progress.build, progress.cut)
+  status, goal.build, goal.cut = map:step(may_wait, goal.build, goal.cut)
   return status == steps.MORE and "more" or "done"
 end
 
@@ -44,9 +44,9 @@ end
 local function has_file(map) return type((map:count())) == "number" end
 
 local function build(job, map)
-  local progress = {}
+  local goal = {}
   map:require_order() -- A memo is read by ranges.
-  while not has_file(map) and memo_files.build_step(map, progress) == "more" do
+  while not has_file(map) and memo_files.build_step(map, goal) == "more" do
     -- If the time is up, this raises. The next run then continues with the same `map`.
     budget.end_run_if_late(job)
   end

@@ -13,7 +13,7 @@ local strays = {}
 ---@param view sediment.view
 ---@param key string
 function strays.reconcile_key(view, key)
-  blank.finish(view) -- A view cannot stay blank, since the following steps read its memo.
+  blank.finish(view) -- The steps below read the memo, which a blank view only writes.
   if view.has_groups then return groups.touch(view, key) end -- The next commit publishes the group.
   if view.kind == "map" then return rows.visit_outside_pass(view, key) end
   if view:accounts_for(key) then
@@ -29,11 +29,10 @@ end
 ---@param id string
 function strays.remove_deleted_row(view, id)
   if view.from:read(id) then return end
-  -- An edit can make a row go missing too, if it changes `from` or if `from` is one of the job's
-  -- views. Otherwise a user has deleted the row, and this call removes its results even after a
-  -- faulty edit.
+  -- A row that a user has deleted must lose its results even after a faulty edit. This call does
+  -- nothing if there is no edit, or if the edit itself may have removed the row.
   rows.apply_missed_deletion(view, id)
-  -- The visit removes any results that are left, unless an edit protects them (invariant 3).
+  -- In those two cases the visit removes the results, unless the edit protects them (invariant 3).
   rows.visit_in_pass(view, id)
 end
 

@@ -36,8 +36,8 @@ end
 local function check_memo(options, name)
   local topic = find_topic(options, name)
   if not topic then return end
-  -- This exempts a memo that is still unused from the store's default policy script, which could
-  -- otherwise count as a retention.
+  -- A topic inherits the store's default `policy.script`, and the check below rejects a script that
+  -- can delete segments. So turn that default off first, if the memo has never had a record.
   internal_topics.prepare_state(options.store, name)
   check_retention(options, name, topic)
 end

@@ -66,7 +66,7 @@ local VALUE_BYTES_MAX = 12 * 1024 * 1024
 --- written by changes, not by the visits of the present rebuild
 ---@field is_blank boolean see blank.lua
 ---@field has_large_totals boolean its totals take too much memory for it to stay blank
----@field memo_sort? table the progress of blank.sort_memo
+---@field memo_sort? table the goal of blank.sort_memo
 ---
 --- What edit.lua has found:
 ---@field last_build? sediment.view.build nil if the view has never been complete
