@@ -42,7 +42,8 @@ end
 function changes.retry_failures(view)
   local will_pass_retry_them = passes.is_before_full_pass(view) or passes.is_repairing(view)
   if will_pass_retry_them then return end
-  handle_list(view, memo.FAILED, "change", rows.retry)
+  local unused_cause = "change" -- Every scan has a cause, but `rows.retry` always visits.
+  handle_list(view, memo.FAILED, unused_cause, rows.retry)
 end
 
 local function change_dependent(view, id, cause, list)

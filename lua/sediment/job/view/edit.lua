@@ -49,7 +49,8 @@ local function find_edit(job)
 
   -- One commit completes all views of a script, so one of their builds stands for all.
   local last_build = edited_views[#edited_views].last_build
-  -- A build that has saved no digest of its modules has only that of its text.
+  -- A full digest is the text's, followed by the modules'. If the last build's equals that first
+  -- part, the text is the same, and the build has only saved no digest of the modules.
   local lacks_only_modules = last_build.digest == job.plan.text_digest
   return { replacements = find_replacements(edited_views), is_assumed = lacks_only_modules }
 end
@@ -82,7 +83,7 @@ local function show_edit_to_old_release(view)
   local build = view.last_build --[[@as sediment.view.build]]
   local would_old_release_miss_edit = build.digest_in_complete == view.job.plan.text_digest
   if not would_old_release_miss_edit then return end
-  local full_digest = build.digest
+  local full_digest = build.digest -- It comes from MODULES, and this call writes it to COMPLETE.
   versions.save_last_build(view, { kind = build.kind, digest = full_digest, from = build.from })
 end
 

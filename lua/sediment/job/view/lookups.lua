@@ -77,7 +77,8 @@ function lookups.new_method(call, method)
     if part_count == 0 then fail("%s: a table and a key expected", method) end
     if not is_get then view.has_used_extension = true end
 
-    -- `first` and `last` always take the leading parts of a tuple.
+    -- `first` and `last` always take the leading parts of a tuple. Several arguments of `get` make
+    -- a tuple only if the input has tuples, and are otherwise joined as text.
     local is_tuple = not is_get or (part_count > 1 and input.has_tuples)
     -- `depend` makes a key of the parts, and notes in the ledger that the row depends on that key.
     local depend = is_tuple and depend_on_tuple or depend_on_text

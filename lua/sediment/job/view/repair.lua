@@ -27,10 +27,10 @@ local WOULD_EMPTY = "%s\n  in view %s\n  no row has a result, so this start woul
 ---@field last_failure? string the last failure of a row, new or old
 ---@field has_success boolean the function has returned for some row, although without a result
 
--- Tries `reduce` on each group of the last call. Returns "result" if the view would have one.
+-- Returns "result" if some group of the last call would have a value. A failed call has no groups.
 --
--- `reduce` is tried only for a row that has succeeded, which sets `has_success`. So its failure
--- always counts as new, or a view in which `reduce` always fails would seem empty on purpose.
+-- A failure of `reduce` counts as new even if the memo lists it. Its row has succeeded, so a view
+-- whose `reduce` always fails would otherwise seem empty on purpose.
 local function try_groups(view, trial, facts)
   for key in pairs(memo.result_keys(facts)) do
     if not view.reduce then return "result" end -- Without `reduce`, each group is a result.

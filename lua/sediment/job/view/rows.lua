@@ -53,7 +53,8 @@ end
 local function update_own_keys(view, keys, cause, new_facts)
   local new_entries = memo.result_keys(new_facts)
   for key in pairs(keys) do
-    local is_in_use = new_entries[key] or view:accounts_for(key) -- That also covers a map's value.
+    -- The first test only saves a read of the memo. A map accounts for the id of any existing row.
+    local is_in_use = new_entries[key] or view:accounts_for(key)
     if not is_in_use then view.out:set(key, nil) end
     unfinished_readers.note_change(view, key, cause)
   end

@@ -32,7 +32,7 @@ function strays.remove_deleted_row(view, id)
   -- A row that a user has deleted must lose its results even after a faulty edit. This call does
   -- nothing if there is no edit, or if the edit itself may have removed the row.
   rows.apply_missed_deletion(view, id)
-  -- In those two cases the visit removes the results, unless the edit protects them (invariant 3).
+  -- The visit then removes any results that are left, unless the edit protects them (invariant 3).
   rows.visit_in_pass(view, id)
 end
 

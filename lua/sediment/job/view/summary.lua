@@ -64,7 +64,7 @@ end
 ---@param view sediment.view
 function summary.begin_counting(view)
   view.call.lookup_counts = view.summary.joins
-  -- Reading the ledger's counts resets them. So far they count changes, not visits of the pass.
+  -- The ledger also counts the calls outside the pass. Reading its counts resets them.
   view.ledger:counts()
 end
 
