@@ -75,15 +75,15 @@ end
 
 -- Makes an edit of only a module visible to release 0.7.0, which may take the job over.
 --
--- The memo's key COMPLETE has the digest of the last build's text, and MODULES has the full digest,
--- which covers its modules too. 0.7.0 reads only COMPLETE, and would find the same text there. So
--- this copies the full digest to COMPLETE, where it matches no text.
+-- Say that the last build had the text T and the modules M1, and the script now has T and M2. The
+-- memo's key COMPLETE then stores the digest T, and MODULES has the full digest T+M1. 0.7.0 reads
+-- only COMPLETE, and would see no edit. So this writes T+M1 to COMPLETE.
 local function show_edit_to_old_release(view)
   if not is_edited(view) then return end
   local build = view.last_build --[[@as sediment.view.build]]
-  local would_old_release_miss_edit = build.digest_in_complete == view.job.plan.text_digest
+  local would_old_release_miss_edit = build.stored_digest == view.job.plan.text_digest
   if not would_old_release_miss_edit then return end
-  local full_digest = build.digest -- It comes from MODULES, and this call writes it to COMPLETE.
+  local full_digest = build.digest
   versions.save_last_build(view, { kind = build.kind, digest = full_digest, from = build.from })
 end
 

@@ -8,9 +8,9 @@ local lookups = {}
 ---@return any nothing it never returns
 local function fail(message, ...) error(message:format(...), 0) end
 
---- Call it when the function of `view` reads an input. If that input is a busy view, and `view` is
---- busy too, the function may see rows that the input's rebuild has yet to replace. In that case,
---- this adds the input's view to `call.busy_views` and returns it. Otherwise it returns nil.
+--- Call it when the function of `view` reads an input. If that is a busy view, the function may see
+--- rows that a rebuild has yet to replace. Only a busy view defers such a change (deferrals.lua).
+--- So if both are busy, this adds the input's view to `call.busy_views`, and returns it.
 ---@param view sediment.view
 ---@param input_name string
 ---@return sediment.view?

@@ -49,13 +49,13 @@ local function update_groups(view, keys, cause, new_facts)
 end
 
 -- A key that the row had under an earlier script may still be in the view, as a stray that the pass
--- has yet to remove. This removes it now.
+-- has yet to remove. This removes it now. The row's new results must be stored already.
 local function update_own_keys(view, keys, cause, new_facts)
   local new_entries = memo.result_keys(new_facts)
   for key in pairs(keys) do
-    -- The first test only saves a read of the memo. A map accounts for the id of any existing row.
-    local is_in_use = new_entries[key] or view:accounts_for(key)
-    if not is_in_use then view.out:set(key, nil) end
+    local is_new_entry = new_entries[key] -- This only saves `accounts_for` a read of the memo.
+    local is_stray = not (is_new_entry or view:accounts_for(key))
+    if is_stray then view.out:set(key, nil) end
     unfinished_readers.note_change(view, key, cause)
   end
 end

@@ -27,7 +27,7 @@ local OTHER_GROUP = "group %s last built view '%s'; only one job should have it"
 ---@class sediment.view.build
 ---@field kind string
 ---@field digest string the script's, with its modules if they are known
----@field digest_in_complete string the same, without the part that MODULES adds
+---@field stored_digest string the same, without the part that MODULES adds
 ---@field from string
 
 -- ---- reading ----
@@ -56,7 +56,7 @@ function versions.read_last_build(view)
   local kind, digest, from = (view.memo:get(memo.COMPLETE) or ""):match "(%l+) (%S+) ?(.*)"
   if not kind then return nil end
   local full_digest = add_modules(view.memo, digest)
-  return { kind = kind, digest = full_digest, digest_in_complete = digest, from = from }
+  return { kind = kind, digest = full_digest, stored_digest = digest, from = from }
 end
 
 --- Returns the `from` with which the last rebuild has ended.
