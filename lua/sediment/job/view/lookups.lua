@@ -8,9 +8,9 @@ local lookups = {}
 ---@return any nothing it never returns
 local function fail(message, ...) error(message:format(...), 0) end
 
---- Call it when the function of `view` reads an input. If that is a busy view, the function may see
---- rows that a rebuild has yet to replace. Only a busy view defers such a change (deferrals.lua).
---- So if both are busy, this adds the input's view to `call.busy_views`, and returns it.
+--- Call it when the function of `view` reads an input. If that input is a busy view, the function
+--- may see rows that a rebuild has yet to replace, so deferrals.lua may defer the call's change.
+--- This adds the input's view to `call.busy_views` and returns it, but only if `view` is busy too.
 ---@param view sediment.view
 ---@param input_name string
 ---@return sediment.view?

@@ -115,6 +115,7 @@ local function warn_of_empty_view(view)
   local lacks_format = counts.rows > 0 and not run.script.format
   local hint = lacks_format and "; the script has no format" or ""
   warn_once(view, "no row gave a result, so the view is empty" .. hint)
+  -- `failed` counts groups too, so this only approximates that all rows have failed.
   local has_only_failures = counts.idle == 0 and counts.failed > 0 and counts.failed >= counts.rows
   -- The command takes its exit status from `failed_view`.
   if has_only_failures then run.counts.failed_view = view.name end
