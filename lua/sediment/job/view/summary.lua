@@ -1,5 +1,5 @@
 -- Counts what a build of a view does, reports that at its end, and warns of likely mistakes. The
--- memo saves the summary as JSON, so it survives a restart. No result depends on it.
+-- memo saves the summary as JSON, so it survives a restart. No view depends on it.
 local check = require "sediment.base.check"
 local memo = require "sediment.job.view.memo"
 
