@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <libgen.h>
 #include <limits.h>
 #include <poll.h>
 #include <pwd.h>
@@ -100,56 +101,38 @@ bool sdm_user_file_is_deleted(int fd) {
   return fstat(fd, &opened) == 0 && S_ISREG(opened.st_mode) && opened.st_nlink == 0;
 }
 
-static void create_parents(const char *path) {
-  char parent[PATH_MAX];
-  snprintf(parent, sizeof parent, "%s", path);
-  for (char *slash = strchr(parent, '/'); slash; slash = strchr(slash + 1, '/')) {
-    *slash = '\0';
-    mkdir(parent, 0777); /* The next open reports a failure. */
-    *slash = '/';
-  }
-}
-
-/* Does not wait for the reader of a FIFO. A file may have been deleted with its directory. */
-static int open_to_append(const char *path, int flags) {
-  flags |= O_APPEND | O_NONBLOCK | O_CLOEXEC;
-  int fd = open(path, flags, 0666);
-  if (fd >= 0 || errno != ENOENT || !(flags & O_CREAT)) return fd;
-  create_parents(path);
-  return open(path, flags, 0666);
-}
-
 static int open_in_place(int fd, const char *path, int flags) {
-  int fresh = open_to_append(path, flags);
+  int fresh = open(path, flags | O_APPEND | O_NONBLOCK | O_CLOEXEC, 0666);
   if (fresh < 0) return errno;
   int error = fcntl(fresh, F_SETFL, O_APPEND) == 0 && dup2(fresh, fd) >= 0 ? 0 : errno;
   close(fresh);
   return error;
 }
 
+static bool is_directory_on_device(const char *path, dev_t device) {
+  char copy[PATH_MAX];
+  struct stat directory;
+  snprintf(copy, sizeof copy, "%s", path);
+  return stat(dirname(copy), &directory) == 0 && directory.st_dev == device;
+}
+
+/* A FIFO is its reader's to create. If the file's volume was unmounted, a new file would lie
+** beneath the mount point, where the next mount hides it. */
+static bool may_create_again(int fd, const char *path) {
+  struct stat opened;
+  if (fstat(fd, &opened) != 0 || S_ISFIFO(opened.st_mode)) return false;
+  bool may_be_unmounted = S_ISREG(opened.st_mode) && opened.st_nlink > 0;
+  return !may_be_unmounted || is_directory_on_device(path, opened.st_dev);
+}
+
 int sdm_user_file_reopen(int fd, const char *path, bool is_readable) {
   int flags = fcntl(fd, F_GETFL);
   bool is_output = flags >= 0 && (!is_readable || (flags & O_APPEND));
   if (!is_output || sdm_user_file_has_path(fd, path)) return 0;
-  struct stat opened;
-  bool is_fifo = fstat(fd, &opened) == 0 && S_ISFIFO(opened.st_mode);
+  int create = may_create_again(fd, path) ? O_CREAT : 0;
   /* The new file may need the space of the deleted one. Until it exists, writes must fail. */
   if (sdm_user_file_is_deleted(fd)) open_in_place(fd, "/dev/full", O_WRONLY);
-  return open_in_place(fd, path, (is_readable ? O_RDWR : O_WRONLY) | (is_fifo ? 0 : O_CREAT));
-}
-
-int sdm_user_file_append(const char *path, const char *bytes, size_t size, size_t *written) {
-  *written = 0;
-  int fd = open_to_append(path, O_WRONLY | O_CREAT);
-  if (fd < 0) return errno;
-  int error = sdm_user_file_check_write(fd, size);
-  while (!error && *written < size) {
-    ssize_t count = write(fd, bytes + *written, size - *written);
-    if (count < 0) error = errno;
-    if (count > 0) *written += (size_t)count;
-  }
-  close(fd);
-  return error;
+  return open_in_place(fd, path, (is_readable ? O_RDWR : O_WRONLY) | create);
 }
 
 int sdm_user_directory_open(const char *path) {

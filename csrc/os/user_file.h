@@ -34,9 +34,6 @@ bool sdm_user_file_is_deleted(int fd);
 ** place, for appending. Returns why that has failed, or 0. A deleted file is freed either way. */
 int sdm_user_file_reopen(int fd, const char *path, bool is_readable);
 
-/* Appends the bytes if they fit, and never waits for a FIFO. Returns why some are left, or 0. */
-int sdm_user_file_append(const char *path, const char *bytes, size_t size, size_t *written);
-
 /* Returns a descriptor for sdm_user_file_matches, or -1, in which no file matches. */
 int sdm_user_directory_open(const char *path);
 void sdm_user_directory_close(int directory);

@@ -15,6 +15,9 @@ local SCRIPTS = {
   batches = { fields = [[on_batch = function(records)
     for _, record in ipairs(records) do out:write(record.value, "\n") end
   end]] },
+  -- That flush writes the part of the waiting buffer that fits.
+  flushes = { fields = WRITE .. ", on_commit = function() out:flush() end" },
+  commands = { fields = WRITE .. ", on_commit = function() io.popen 'true':close() end" },
   -- The padding leaves an odd number of blocks, so both files need the last one in the same commit.
   twins = { fields = [[commit_every = 10, on_record = function(record)
       assert(out:write(record.value, "\n") and twin:write(record.value, "\n"))
@@ -35,10 +38,18 @@ local SCRIPTS = {
 -- Each follows the move of the export.
 local REMEDIES = {
   file = function() end,
-  directory = function() assert(os.remove(directory)) end,
+  directory = function(job)
+    assert(os.remove(directory))
+    repeat assert(job:run(5)) until job:stats().error:find "No such file"
+    assert(disk.run(("mkdir '%s'"):format(directory)) == 0)
+  end,
   idle = function()
     assert(os.remove(path .. ".idle"))
     assert(disk.run(("truncate -s -150K '%s/filler'"):format(root)) == 0)
+  end,
+  back = function()
+    assert(os.remove(root .. "/filler"))
+    assert(disk.run(("cp '%s/moved' '%s' && : > '%s/moved'"):format(beside, path, beside)) == 0)
   end,
   all = function() assert(os.remove(root .. "/filler")) end,
 }
@@ -62,8 +73,9 @@ disk.write(beside .. "/job.lua", ([[local DIRECTORY, PATH, MODE = %q, %q, %q
   :format(directory, path, mode, script.top_level or "", script.fields))
 local job = assert(store:job(beside .. "/job.lua"))
 repeat assert(job:run(1)) until job:stats().state == "retrying"
+assert(job:run(300))
 assert(disk.run(("mv '%s' '%s/moved'"):format(path, beside)) == 0)
-REMEDIES[remedy]()
+REMEDIES[remedy](job)
 assert(job:wait(60000))
 assert(job:close())
 

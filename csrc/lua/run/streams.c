@@ -68,14 +68,29 @@ static const char *pending_output(FILE *stream) {
 /* A copy of a stream's buffer, since any write that fails drops the buffer itself. */
 typedef struct {
   size_t size;
+  off_t end; /* the file's position once it has these bytes, or -1 if that is unknown */
   char bytes[BUFSIZ];
 } backup;
 
-static void save_backup(backup *copy, FILE *stream) {
+static void copy_buffer(backup *copy, FILE *stream) {
   const char *output = pending_output(stream);
   size_t size = __fpending(stream);
   copy->size = output && size <= sizeof copy->bytes ? size : 0;
+  copy->end = -1;
   if (copy->size > 0) memcpy(copy->bytes, output, copy->size);
+}
+
+/* The position takes a system call, which is too slow for each record. */
+static void copy_buffer_and_position(backup *copy, FILE *stream) {
+  copy_buffer(copy, stream);
+  if (copy->size > 0) copy->end = ftello(stream);
+}
+
+/* Puts back the part that the file has not taken, or all if the position does not tell. */
+static void put_back(const backup *copy, FILE *stream) {
+  off_t missing = copy->end - lseek(fileno(stream), 0, SEEK_CUR);
+  size_t size = missing > 0 && (size_t)missing < copy->size ? (size_t)missing : copy->size;
+  fwrite(copy->bytes + copy->size - size, 1, size, stream);
 }
 
 /* core.new_stream_backup() -> an empty one */
@@ -89,16 +104,28 @@ static int new_stream_backup(lua_State *L) {
 static int save_stream_backup(lua_State *L) {
   luaL_checktype(L, 1, LUA_TUSERDATA);
   FILE *stream = open_stream(L, 2);
-  if (stream && !ferror(stream)) save_backup(lua_touserdata(L, 1), stream);
+  if (stream && !ferror(stream)) copy_buffer_and_position(lua_touserdata(L, 1), stream);
   return 0;
 }
 
-/* core.read_stream_backup(backup) -> its text */
-static int read_stream_backup(lua_State *L) {
+/* core.restore_stream_backup(backup, file) -> the buffer's level, and whether it now has both the
+** backup and what was written since. If only one of them fits, it has the backup. */
+static int restore_stream_backup(lua_State *L) {
   luaL_checktype(L, 1, LUA_TUSERDATA);
-  const backup *copy = lua_touserdata(L, 1);
-  lua_pushlstring(L, copy->bytes, copy->size);
-  return 1;
+  const backup *earlier = lua_touserdata(L, 1);
+  FILE *stream = open_stream(L, 2);
+  if (!stream || earlier->size == 0) return 0;
+  backup later;
+  copy_buffer(&later, stream);
+  __fpurge(stream);
+  put_back(earlier, stream);
+  bool fits_both = __fpending(stream) + later.size <= __fbufsize(stream);
+  if (fits_both) fwrite(later.bytes, 1, later.size, stream);
+  bool is_complete = fits_both && !ferror(stream);
+  clearerr(stream);
+  lua_pushstring(L, buffer_level(stream));
+  lua_pushboolean(L, is_complete);
+  return 2;
 }
 
 /* core.poll_streams(levels by file, backups by file) -> whether one of the files is closed, has
@@ -119,7 +146,7 @@ static int poll_streams(lua_State *L) {
     lua_pushvalue(L, KEY);
     lua_rawget(L, BACKUPS);
     backup *copy = lua_touserdata(L, -1);
-    if (copy && !has_changed) save_backup(copy, stream);
+    if (copy && !has_changed) copy_buffer(copy, stream);
     lua_settop(L, KEY);
   }
   lua_pushboolean(L, has_changed);
@@ -151,22 +178,12 @@ static int prepare_write(FILE *stream, const char *path, size_t size) {
   return error == EPIPE ? error : open_error; /* The reader of a FIFO may create it again. */
 }
 
-/* How much of a buffer that was to end at this position is left after a failed flush. A pipe has
-** no position, but takes a buffer as a whole or not at all. */
-static size_t unwritten_size(FILE *stream, size_t size, off_t buffer_end) {
-  off_t left = buffer_end - lseek(fileno(stream), 0, SEEK_CUR);
-  return left > 0 && (size_t)left < size ? (size_t)left : size;
-}
-
-/* A failed fflush drops the buffer, so this puts back what the file has not taken. */
 static int flush_or_keep(FILE *stream) {
   backup copy;
-  save_backup(&copy, stream);
-  off_t buffer_end = ftello(stream);
+  copy_buffer_and_position(&copy, stream);
   if (fflush(stream) == 0) return 0;
   int error = errno;
-  size_t left = unwritten_size(stream, copy.size, buffer_end);
-  fwrite(copy.bytes + copy.size - left, 1, left, stream);
+  put_back(&copy, stream);
   clearerr(stream);
   return error;
 }
@@ -191,17 +208,6 @@ static int drop_stream_buffer(lua_State *L) {
   FILE *stream = open_stream(L, 1);
   if (stream) __fpurge(stream);
   return 0;
-}
-
-/* core.append_to_file(path, text) -> if that has failed, a message and the text that is left */
-static int append_to_file(lua_State *L) {
-  size_t size, written;
-  const char *path = luaL_checkstring(L, 1), *text = luaL_checklstring(L, 2, &size);
-  int error = sdm_user_file_append(path, text, size, &written);
-  if (!error) return 0;
-  push_error(L, error);
-  lua_pushlstring(L, text + written, size - written);
-  return 2;
 }
 
 /* core.check_stream_space(file, path or nil, more bytes)
@@ -230,11 +236,13 @@ static int is_stream_lost(lua_State *L) {
   return 1;
 }
 
-/* core.take_enospc() -> its message, if the last call that has failed lacked disk space */
-static int take_enospc(lua_State *L) {
-  if (errno != ENOSPC) return 0;
+/* core.take_write_errno() -> its message, if the last call that has failed could not write */
+static int take_write_errno(lua_State *L) {
+  int error = errno;
+  bool lacks_space = error == ENOSPC || error == EDQUOT || error == EFBIG;
+  if (!lacks_space && error != EIO && error != EROFS) return 0;
   errno = 0;
-  return push_error(L, ENOSPC);
+  return push_error(L, error);
 }
 
 #if LUA_VERSION_NUM >= 503
@@ -298,15 +306,14 @@ const luaL_Reg sdml_streams_functions[] = {
     {"take_stream_error", take_stream_error},
     {"new_stream_backup", new_stream_backup},
     {"save_stream_backup", save_stream_backup},
-    {"read_stream_backup", read_stream_backup},
+    {"restore_stream_backup", restore_stream_backup},
     {"poll_streams", poll_streams},
     {"flush_stream", flush_stream},
     {"drop_stream_buffer", drop_stream_buffer},
-    {"append_to_file", append_to_file},
     {"check_stream_space", check_stream_space},
     {"reopen_stream", reopen_stream},
     {"is_stream_lost", is_stream_lost},
-    {"take_enospc", take_enospc},
+    {"take_write_errno", take_write_errno},
 #if LUA_VERSION_NUM >= 503
     {"watch_close", watch_close},
 #endif

@@ -254,7 +254,11 @@ local function advance(run, until_ms, wait_ms)
     allow_slice(run, until_ms)
     has_work = run.views:end_step { has_read = has_read }
   end
-  if is_commit_due(run, has_read) then schedule.commit_if_affordable(run) end
+  if is_commit_due(run, has_read) then
+    schedule.commit_if_affordable(run)
+  elseif has_read then
+    schedule.flush_files(run)
+  end
   schedule.keep_time(run)
   run.progress:tick()
   return has_more(run, has_work) or send_last_batch(run)

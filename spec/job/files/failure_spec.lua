@@ -143,7 +143,6 @@ describe("a script file of store:job whose output fails", function()
     ["in a hot loop"] = {},
     ["with tables"] = { fields = "tables = { n = {} }," },
     ["with dead letters"] = { fields = "dead_letter = 'dead'," },
-    ["before a close"] = { fields = "on_commit = function() out:close() end,", closes = true },
     ["with a line buffer"] = { top_level = "out:setvbuf 'line'" },
   } do
     it("commits no record whose output a failed write has dropped, " .. title, function()
@@ -159,7 +158,7 @@ describe("a script file of store:job whose output fails", function()
       job:close()
       local line_count = select(2, exported():gsub("\n", ""))
       assert.is_true(line_count >= committed())
-      assert.is_true(script.closes or (is_done and committed() == 900))
+      assert.is_true(is_done and committed() == 900)
     end)
   end
 
@@ -257,6 +256,14 @@ describe("a script file of store:job whose output fails", function()
       assert.matches("^1+2+3+$", exported())
     end)
   end
+
+  it("commits no earlier record after an asserted close has met an I/O error", function()
+    local rotate = [[on_record = function(r) out:write(r.value)
+      if r.offset == 1 then assert(out:close()) end end]]
+    local opening = "local out = io.open('/proc/self/mem', 'w')" -- Its address 0 is not mapped.
+    fixture.fails("script", "Input/output", write(opening, rotate))
+    assert.equal(0, committed())
+  end)
 
   it("commits no earlier record after an asserted close has dropped its output", function()
     local rotate = "on_record = function(r) " .. FILL ..

@@ -28,6 +28,18 @@ describe("a script file of store:job", function()
     end)
   end
 
+  it("has its file flushed after each read, before a commit is due", function()
+    local seen
+    rawset(_G, "OUT", function(value)
+      if value == "3" then assert(input:append(nil, "4")) end
+      if value == "4" then seen = { exported(), fixture.committed() } end
+    end)
+    local fields = "on_record = function(r) OUT(r.value) out:write(r.value) end"
+    local job = start(write("local out = io.open(PATH, 'a')", fields))
+    repeat assert(job:run(1000)) until seen
+    assert.same({ "123", 0 }, seen)
+  end)
+
   it("leaves the program's io and files alone, and has all of that library", function()
     local before, own = {}, assert(io.open(directory .. "own", "w"))
     for name, value in pairs(io) do before[name] = value end

@@ -36,25 +36,26 @@ describe("a script file of store:job whose output is full", function()
       local opening = "OUT = OUT or 0 local out = io.open(PATH, 'w')"
       local job = start(write(opening, export:format(padding)))
       assert.matches("Input/output error", await_retry(job))
-      assert(job:run(50))
-      assert.equal(0, committed())
-      free_disk()
+      free_disk() -- The name is now on another file system, as after an unmount.
+      assert(job:run(300))
+      assert.same({ 0, nil }, { committed(), (io.open(directory .. "out")) })
+      disk.write(directory .. "out", "")
       assert(job:wait(60000))
       assert.same({ "123", 3 }, { (exported():gsub(" ", "")), rawget(_G, "OUT") })
     end)
   end
 
   for title, action in pairs {
-    ["a tick's flush"] = "out:flush()", ["a tick's close"] = "out:close() out = nil",
-    ["io.popen"] = "_G.io.popen('true'):close()",
+    ["a tick's flush"] = "out:flush()", ["io.popen"] = "_G.io.popen('true'):close()",
   } do
     it("keeps its output and its state if " .. title .. " drops a waiting buffer", function()
       fill_disk()
       local fields = [[on_record = function(r)
-          out = out or io.open(PATH, 'a') out:write(r.value) OUT.records = OUT.records + 1
+          out:write(r.value) OUT.records = OUT.records + 1
         end,
         tick_ms = 1, on_tick = function() if OUT.is_due then OUT.is_due = false %s end end]]
-      local job = start(write("local out OUT = OUT or { records = 0 }", fields:format(action)))
+      local top_level = "local out = io.open(PATH, 'a') OUT = OUT or { records = 0 }"
+      local job = start(write(top_level, fields:format(action)))
       await_retry(job)
       local seen = rawget(_G, "OUT")
       seen.is_due = true
@@ -67,11 +68,13 @@ describe("a script file of store:job whose output is full", function()
     end)
   end
 
-  it("continues in a new directory once that of a full file is deleted", function()
+  it("waits until the deleted directory of a full file exists again", function()
     assert(disk.run(("cd '%s' && mkdir out && ln -s /dev/full out/a"):format(directory)) == 0)
     local job = start(write("local out = assert(io.open(PATH .. '/a', 'w'))", EXPORT))
     await_retry(job)
     assert(disk.run(("rm -r '%sout'"):format(directory)) == 0)
+    repeat assert(job:run(5)) until job:stats().error:find "No such file"
+    assert(disk.run(("mkdir '%sout'"):format(directory)) == 0)
     assert(job:wait(60000))
     assert.equal("123", disk.read(directory .. "out/a"))
   end)
@@ -111,7 +114,6 @@ describe("a script file of store:job whose output is full", function()
     for action, code in pairs {
       ["frees the disk"] = "OUT = os.remove(PATH)",
       ["handles a failed flush"] = "if not out:flush() then OUT = os.remove(PATH) end",
-      ["closes the full file"] = "out:close() OUT = os.remove(PATH) out = io.open(PATH, 'a')",
     } do
       it("has a job " .. title .. " continue if on_commit " .. action, function()
         fill_disk()
@@ -132,31 +134,54 @@ describe("a script file of store:job whose output is full", function()
     assert.same({ 3, 0, "retrying" }, { rawget(_G, "OUT"), committed(), job:stats().state })
   end)
 
-  it("commits no record whose buffer a tick has closed on a full disk", function()
-    fill_disk()
-    local rotate = [[, tick_ms = 1, on_tick = function()
-      if OUT then OUT = nil out:close() os.remove(PATH) out = io.open(PATH, 'a') end end]]
-    local job = start(write("local out = io.open(PATH, 'a')", EXPORT .. rotate))
-    await_retry(job)
-    rawset(_G, "OUT", true)
-    assert(job:wait(60000))
-    assert.equal("123", exported())
-  end)
+  for title, action in pairs {
+    ["closes it"] = "out:close() out = nil",
+    ["gives it up after a failed flush"] = "if not out:flush() then out:close() out = nil end",
+  } do
+    for hook, fields in pairs { on_tick = "tick_ms = 1, ", on_commit = "" } do
+      it("continues with a warning if " .. hook .. " " .. title, function()
+        fill_disk()
+        local script = [[on_record = function(r) if out then OUT = out:write(r.value) end end,
+          %s%s = function() if out and OUT then %s end end]]
+        local path = write("local out = io.open(PATH, 'a')", script:format(fields, hook, action))
+        local stats = assert(fixture.drain(path))
+        assert.equal(3, committed())
+        assert.matches("the job commits its record", stats.warnings[1])
+      end)
+    end
+  end
 
-  it("commits no record whose buffer a tick has closed right after it", function()
+  for title, script in pairs {
+    ["its own"] = { tick = "io.popen('true'):close()" },
+    ["the program's"] = { tick = "", is_hosts = true },
+  } do
+    it("keeps a buffer of the mode w without a warning through " .. title .. " popen", function()
+      fill_disk()
+      local hook = ", tick_ms = 1, on_tick = function() OUT = true " .. script.tick .. " end"
+      local job = start(write("local out = io.open(PATH, 'w')", EXPORT .. hook))
+      await_retry(job)
+      if script.is_hosts then io.popen "true":close() end
+      rawset(_G, "OUT", nil)
+      repeat assert(job:run(5)) until rawget(_G, "OUT")
+      free_disk()
+      assert(job:wait(60000))
+      assert.same({ "123", {} }, { exported(), job:stats().warnings })
+    end)
+  end
+
+  it("keeps its buffer and its run when another job of the script is closed", function()
     fill_disk()
-    local fields = [[on_record = function(r)
-        out:write(r.value)
-        local until_s = os.clock() + 0.003 -- The next tick is due by then.
-        while os.clock() < until_s do end
-        OUT = OUT or "written"
-      end,
-      tick_ms = 1, on_tick = function()
-        if OUT ~= "written" then return end
-        OUT = "rotated" out:close() os.remove(PATH) out = io.open(PATH, 'a')
-      end]]
-    assert(start(write("local out = io.open(PATH, 'a')", fields)):wait(60000))
-    assert.equal("123", exported())
+    local path = write("local out = io.open(PATH, 'a') OUT = (OUT or 0) + 1", EXPORT)
+    local job = start(path)
+    await_retry(job)
+    rawset(_G, "GROUP", "other")
+    local other = start(path)
+    await_retry(other)
+    assert(other:close())
+    free_disk()
+    assert(job:wait(60000))
+    assert.same({ 2, 3 }, { rawget(_G, "OUT"), committed() })
+    assert.matches("1.*23", exported())
   end)
 
   it("holds up no later job after it was closed on a full disk", function()

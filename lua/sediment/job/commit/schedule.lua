@@ -63,6 +63,16 @@ function schedule.make_room(run)
   if not has_room then run.space = "lacking" end
 end
 
+--- Call it after each read's records. Under steady traffic a commit can be minutes away, and a
+--- script that closes a file on a full disk would lose all output since the last one.
+---@param run sediment.job.run
+---@return boolean is_flushed otherwise the next step waits
+function schedule.flush_files(run)
+  if not try_flush(run) then return true end
+  run.space = "lacking"
+  return false
+end
+
 local function fail_transiently(problem)
   if problem then errors.fail("io", transient.note(problem)) end
 end
@@ -136,10 +146,7 @@ end
 ---@param run sediment.job.run
 ---@return boolean
 function schedule.commit_if_affordable(run)
-  if try_flush(run) then
-    run.space = "lacking"
-    return false
-  end
+  if not schedule.flush_files(run) then return false end
   if not run.storage or run.storage:may_commit() then return schedule.commit_at_rest(run) end
   must(run.host.flush_output())
   return false

@@ -6,7 +6,6 @@
 --
 -- A failure that the script's own call reports is the script's to judge, since the file may be only
 -- a debug log. If the script continues, so does the job, with a warning.
--- buffer_backups.lua restores the output of earlier records, where it can.
 --
 -- An operator may delete or move a file to make space. The open file would keep that space, or take
 -- output that nobody can read. So if a file that has failed or waited has lost its name, the job
@@ -17,14 +16,17 @@ local file_failure = require "sediment.base.file_failure"
 local file_buffers = {}
 
 local io_type = io.type
-local CLOSED_WITHOUT_SPACE = file_failure.of_close "its disk was full"
+local CLOSED_IN_VAIN = file_failure.of_close "its buffer could not be written"
 local WRITE_IGNORED = "a write to a file that the script opened has failed, and the job " ..
   "commits its record; assert each write, flush and close"
 local COMMAND_ENDED = "a command that the script writes to has ended, and the job commits " ..
   "records whose output it has not read; send them from on_batch"
 
---- What the script has done after any failure of its own write.
----@alias sediment.job.call_outcome "continued"|"raised"
+--- What the script has done after any failed write.
+---@alias sediment.job.call_outcome
+---| "continued"
+---| "raised"
+---| "unseen" # It could not see the failure, which was that of the flush in io.popen.
 
 -- ---- one file ----
 
@@ -32,11 +34,6 @@ local function note_blocked(opened, file)
   if not opened.is_writable[file] then return end
   opened.was_blocked[file] = true
   core.reopen_stream(file, opened.paths[file])
-end
-
--- Returns whether the job will write the earlier output that a call of the script has dropped.
-local function restore_buffer(opened, file)
-  return opened.appends[file] and opened.backups:restore(file, opened.paths[file])
 end
 
 local function check_file(opened, file, outcome)
@@ -49,10 +46,12 @@ local function check_file(opened, file, outcome)
   if opened.watched[file] then return opened:note_failure(file_failure.EARLIER_WRITE) end
   if not opened.is_writable[file] then return end
 
-  local is_restored = restore_buffer(opened, file)
+  -- After its own failed call, the script may have moved in a file that does not append.
+  local may_restore = opened.appends[file] or outcome == "unseen"
+  local is_restored = may_restore and opened:restore_buffer(file)
   opened:back_up(file)
-  if buffer_mode == "no" then return end
-  if outcome == "continued" then
+  if buffer_mode == "no" or (is_restored and outcome == "unseen") then return end
+  if outcome ~= "raised" then
     opened.warning = WRITE_IGNORED
     return
   end
@@ -65,8 +64,7 @@ end
 -- A hook has closed a waiting file in vain, which drops its buffer.
 local function note_failed_close(opened, file, outcome)
   opened.is_waiting[file] = nil
-  if restore_buffer(opened, file) then return end
-  if outcome == "raised" then return opened:note_failure(CLOSED_WITHOUT_SPACE) end
+  if outcome == "raised" then return opened:note_failure(CLOSED_IN_VAIN) end
   opened.warning = WRITE_IGNORED
 end
 
@@ -148,7 +146,7 @@ function file_buffers.make_room(opened)
       has_room = false
     end
   end
-  return has_room and not opened.backups:has_dropped()
+  return has_room
 end
 
 --- Call it around any other call of one of the script's functions.
@@ -172,12 +170,12 @@ function file_buffers.reopen_deleted(opened)
   end
 end
 
---- Call it after a call of the script has failed on a full disk. It may have closed a file in vain.
+--- Call it after the script has raised the error of a write. It may have closed a file in vain.
 ---@param opened sediment.job.opened_files
 function file_buffers.check_closed(opened)
   for file, level in pairs(opened.tracked) do
     local was_closed_with_output = level ~= "empty" and io_type(file) ~= "file"
-    if was_closed_with_output then opened:note_failure(CLOSED_WITHOUT_SPACE) end
+    if was_closed_with_output then opened:note_failure(CLOSED_IN_VAIN) end
   end
 end
 
@@ -187,7 +185,7 @@ end
 ---@return string?
 function file_buffers.flush_or_wait(opened)
   file_buffers.check(opened, "continued")
-  local reason = opened.backups:write_dropped()
+  local reason
   for file, is_writable in pairs(opened.is_writable) do
     if is_writable and io_type(file) == "file" then
       reason = flush_or_wait(opened, file) or reason
@@ -199,16 +197,11 @@ end
 --- Leaves every buffer empty, and notes a failure for the output that it could not write.
 ---@param opened sediment.job.opened_files
 function file_buffers.flush_or_drop(opened)
-  for file in pairs(opened.is_writable) do
-    if io_type(file) == "file" then check_file(opened, file, "continued") end
-  end
-  local reason = opened.backups:write_dropped()
-  if reason then
-    opened.backups:forget_dropped()
-    opened:note_failure(file_failure.of_write(reason))
-  end
   for file, is_writable in pairs(opened.is_writable) do
-    if is_writable and io_type(file) == "file" then flush_or_drop(opened, file) end
+    if io_type(file) == "file" then
+      check_file(opened, file, "continued")
+      if is_writable then flush_or_drop(opened, file) end
+    end
   end
   if opened.opened_on_full_disk then opened.warning = WRITE_IGNORED end
   opened.opened_on_full_disk = nil

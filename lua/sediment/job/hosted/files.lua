@@ -6,7 +6,8 @@ local transient = require "sediment.base.transient"
 
 local WARNING_INTERVAL_MS = 60000
 local VIEWS_CONTINUE = "; the views continue"
-local NO_RETRY = '; the job would retry if the script wrote only to files of the mode "a"'
+local NO_RETRY = "output to a file that the script opened is lost; the job would retry if the " ..
+  'script wrote only to files of the mode "a"'
 
 ---@class sediment.job.files
 ---@field opened sediment.job.opened_files shared with the script's other jobs
@@ -25,9 +26,29 @@ end
 ---@return boolean
 function Files:has_failed() return self.opened.failures > self.known_failures end
 
+-- ---- runs ----
+
+function Files:begin_run() self.opened.running[self] = true end
+
+--- The next run repeats this one's output, so a buffer that waits must not hold it up. But that
+--- buffer may also have the output of another job of the script.
+function Files:end_run()
+  local opened = self.opened
+  opened.running[self] = nil
+  if not next(opened.running) then
+    file_buffers.flush_or_drop(opened)
+    opened.warning = nil
+  end
+  self.known_failures = opened.failures
+end
+
 -- ---- calls of the script ----
 
-function Files:begin_step() file_buffers.reopen_deleted(self.opened) end
+function Files:begin_step()
+  local opened = self.opened
+  if next(opened.is_waiting) then file_buffers.check(opened, "unseen") end
+  file_buffers.reopen_deleted(opened)
+end
 
 --- Call it between two records. Returns false if the job must wait for disk space, or has lost
 --- output, so that further records would only be repeated.
@@ -40,7 +61,7 @@ function Files:make_room() return file_buffers.make_room(self.opened) and not se
 ---@return function
 function Files:watch_records(on_record, on_full_disk)
   local opened, poll = self.opened, core.poll_streams
-  local tracked, backups = opened.tracked, opened.backups.by_file
+  local tracked, backups = opened.tracked, opened.backups
   return function(record, state)
     local needs_check = opened.has_outputs and poll(tracked, backups)
     if needs_check and not self:make_room() then return on_full_disk() end
@@ -54,12 +75,12 @@ end
 ---@param message string
 ---@param has_dead_letters boolean the job continues after a record's error
 function Files:check_failed_call(message, has_dead_letters)
-  local opened, reason = self.opened, core.take_enospc()
-  local is_due_to_full_disk = reason and message:find(reason, 1, true)
-  local continues_past_other_error = has_dead_letters and not is_due_to_full_disk
+  local opened, reason = self.opened, core.take_write_errno()
+  local is_due_to_write = reason and message:find(reason, 1, true)
+  local continues_past_other_error = has_dead_letters and not is_due_to_write
   file_buffers.check(opened, continues_past_other_error and "continued" or "raised")
   opened.opened_on_full_disk = nil
-  if is_due_to_full_disk then file_buffers.check_closed(opened) end
+  if is_due_to_write then file_buffers.check_closed(opened) end
 end
 
 -- ---- commits ----
@@ -71,7 +92,7 @@ local function warn(self, notify, message)
   notify(message, "warning")
 end
 
---- Once a flush has failed, it fails until `forget_failures`. A failure is transient, unless a new
+--- Once output is lost, it fails until the run ends. A failure is transient, unless a new
 --- run would empty a file that has committed output.
 ---@param notify sediment.notify
 ---@return true?, string?, string?
@@ -85,8 +106,10 @@ function Files:flush(notify)
     opened:forget_blocked()
     return true
   end
-  if opened.truncates then return nil, opened.last_failure .. NO_RETRY, "io" end
-  return transient.fail(assert(opened.last_failure), "io")
+  local failure = assert(opened.last_failure)
+  if not opened.truncates then return transient.fail(failure, "io") end
+  warn(self, notify, failure) -- An error that contained a wait's message would count as transient.
+  return nil, NO_RETRY, "io"
 end
 
 --- Flushes the files, and returns their last failure. Call it if the job is about to repeat all

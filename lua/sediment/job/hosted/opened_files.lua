@@ -2,7 +2,6 @@
 --
 -- They are listed by the script's path, because it may keep one in a global, and so use a file that
 -- sediment.job_script or another of its jobs has opened. Most of the lists are weak.
-local BufferBackups = require "sediment.job.hosted.buffer_backups"
 local close_watch = require "sediment.job.hosted.close_watch"
 local core = require "sediment.core"
 local file_failure = require "sediment.base.file_failure"
@@ -18,6 +17,7 @@ local TRACKED_MAX = 16 -- Each tracked file is checked before each record.
 ---@field paths table<file*, string> as the script has given them to io.open; a pipe has none
 ---@field has_outputs? boolean the script has ever opened a file for writing, other than a pipe
 ---@field truncates? boolean it has opened an output that a new run might empty
+---@field running table<sediment.job.files, true> the jobs that have a run
 ---@field failures integer how often output was lost
 ---@field last_failure? string
 ---@field chunks table<function, true> the script, each time that it was loaded
@@ -30,7 +30,7 @@ local TRACKED_MAX = 16 -- Each tracked file is checked before each record.
 ---@field was_blocked table<file*, true> those that have failed or waited since the last commit
 ---@field is_waiting table<file*, true> those whose buffers wait for disk space
 ---@field appends table<file*, boolean> it has the mode "a" or "a+"
----@field backups sediment.job.buffer_backups
+---@field backups table<file*, userdata> of their buffers; core.poll_streams updates them too
 ---
 --- For `on_batch`:
 ---@field callers table<sediment.job.files, true> the jobs that are in such a call
@@ -50,13 +50,14 @@ function OpenedFiles.of(path)
   by_script[path] = by_script[path] or setmetatable({
     is_writable = weak_set(),
     paths = weak_set(),
+    running = weak_set(),
     failures = 0,
     chunks = weak_set(),
     tracked = weak_set(),
     was_blocked = weak_set(),
     is_waiting = {},
     appends = weak_set(),
-    backups = BufferBackups.new(),
+    backups = weak_set(),
     callers = weak_set(),
     watched = weak_set(),
   }, OpenedFiles)
@@ -129,18 +130,28 @@ function OpenedFiles:stop_watching()
 end
 
 -- ---- backups ----
+--
+-- A call that fails drops a file's whole buffer, with the output of earlier records. The script may
+-- not even see that call, since io.popen flushes every file of the process. So the job keeps a copy
+-- to put back.
 
 --- Only a file that is tracked or waits has a backup. Another's would lack later records.
 ---@param file file*
 function OpenedFiles:back_up(file)
   local stays_current = self.tracked[file] or self.is_waiting[file]
-  if self.appends[file] and stays_current then self.backups:save(file) end
+  if not stays_current then return end
+  self.backups[file] = self.backups[file] or core.new_stream_backup()
+  core.save_stream_backup(self.backups[file], file)
 end
 
-function OpenedFiles:back_up_all()
-  for file in pairs(self.tracked) do
-    if io_type(file) == "file" then self:back_up(file) end
-  end
+--- Call it after a failed call. Returns whether no output but that call's is lost.
+---@param file file*
+---@return boolean
+function OpenedFiles:restore_buffer(file)
+  if not self.backups[file] then return false end
+  local level, is_complete = core.restore_stream_backup(self.backups[file], file)
+  if level and self.tracked[file] then self.tracked[file] = level end
+  return is_complete or false
 end
 
 -- ---- waits for space ----
@@ -161,7 +172,7 @@ function OpenedFiles:end_wait(file)
   if not self.is_waiting[file] then return end
   if not self.watched[file] then close_watch.stop(file) end
   self.is_waiting[file] = nil
-  if not self.tracked[file] then self.backups:remove(file) end
+  if not self.tracked[file] then self.backups[file] = nil end
 end
 
 -- ---- opening ----

@@ -1,5 +1,7 @@
 -- The `io` of a script file of store:job. It adds what the script opens to opened_files.lua, so
 -- the program's own `io` and files stay untouched.
+local file_buffers = require "sediment.job.hosted.file_buffers"
+
 local script_io = {}
 
 local default_output = io.output
@@ -26,17 +28,17 @@ function WRAPPERS.open(opened, open, created)
   end
 end
 
--- The output that popen has flushed must leave the backups.
 local function after_popen(opened, ...)
-  opened:back_up_all()
+  file_buffers.check(opened, "unseen")
   return ...
 end
 
+-- io.popen flushes every file of the process, and reports no failure of that.
 function WRAPPERS.popen(opened, popen)
   return function(...)
     local mode = select(2, ...)
     if mode == "w" then opened.truncates = true end -- The command may be `gzip > FILE`.
-    opened:back_up_all() -- It flushes every file, and reports no failure of that.
+    file_buffers.check(opened, "continued")
     return opened:add(nil, mode, after_popen(opened, popen(...)))
   end
 end
