@@ -90,6 +90,8 @@ bool sdm_user_file_can_overwrite(int fd, int64_t end) {
   return !appends && fstat(fd, &opened) == 0 && S_ISREG(opened.st_mode) && end <= opened.st_size;
 }
 
+int64_t sdm_user_file_position(int fd) { return lseek(fd, 0, SEEK_CUR); }
+
 bool sdm_user_file_has_path(int fd, const char *path) {
   struct stat opened, named;
   return fstat(fd, &opened) == 0 && stat(path, &named) == 0 && named.st_dev == opened.st_dev &&

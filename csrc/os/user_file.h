@@ -26,6 +26,9 @@ int sdm_user_file_check_write(int fd, size_t size);
 /* Whether a write that ends at this position leaves the file's size as it is. */
 bool sdm_user_file_can_overwrite(int fd, int64_t end);
 
+/* Returns -1 for a pipe. */
+int64_t sdm_user_file_position(int fd);
+
 bool sdm_user_file_has_path(int fd, const char *path);
 
 bool sdm_user_file_is_deleted(int fd);

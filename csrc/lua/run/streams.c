@@ -3,7 +3,6 @@
 #include <stdio.h>
 #include <stdio_ext.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "lua/local.h"
 #include "os/user_file.h"
@@ -88,7 +87,7 @@ static void copy_buffer_and_position(backup *copy, FILE *stream) {
 
 /* Puts back the part that the file has not taken, or all if the position does not tell. */
 static void put_back(const backup *copy, FILE *stream) {
-  off_t missing = copy->end - lseek(fileno(stream), 0, SEEK_CUR);
+  off_t missing = copy->end - sdm_user_file_position(fileno(stream));
   size_t size = missing > 0 && (size_t)missing < copy->size ? (size_t)missing : copy->size;
   fwrite(copy->bytes + copy->size - size, 1, size, stream);
 }
