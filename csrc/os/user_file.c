@@ -122,7 +122,9 @@ static bool is_directory_on_device(const char *path, dev_t device) {
 ** beneath the mount point, where the next mount hides it. */
 static bool may_create_again(int fd, const char *path) {
   struct stat opened;
-  if (fstat(fd, &opened) != 0 || S_ISFIFO(opened.st_mode)) return false;
+  /* FUSE and NFS may forget a deleted file. */
+  if (fstat(fd, &opened) != 0) return errno == ENOENT || errno == ESTALE;
+  if (S_ISFIFO(opened.st_mode)) return false;
   bool may_be_unmounted = S_ISREG(opened.st_mode) && opened.st_nlink > 0;
   return !may_be_unmounted || is_directory_on_device(path, opened.st_dev);
 }

@@ -202,6 +202,13 @@ static int flush_stream(lua_State *L) {
   return 2;
 }
 
+/* core.stream_buffer_size(file) -> the bytes that await a flush */
+static int stream_buffer_size(lua_State *L) {
+  FILE *stream = open_stream(L, 1);
+  lua_pushinteger(L, stream ? (lua_Integer)__fpending(stream) : 0);
+  return 1;
+}
+
 /* core.drop_stream_buffer(file) */
 static int drop_stream_buffer(lua_State *L) {
   FILE *stream = open_stream(L, 1);
@@ -308,6 +315,7 @@ const luaL_Reg sdml_streams_functions[] = {
     {"restore_stream_backup", restore_stream_backup},
     {"poll_streams", poll_streams},
     {"flush_stream", flush_stream},
+    {"stream_buffer_size", stream_buffer_size},
     {"drop_stream_buffer", drop_stream_buffer},
     {"check_stream_space", check_stream_space},
     {"reopen_stream", reopen_stream},

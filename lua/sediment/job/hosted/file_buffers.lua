@@ -63,7 +63,7 @@ end
 
 -- A hook has closed a waiting file in vain, which drops its buffer.
 local function note_failed_close(opened, file, outcome)
-  opened.is_waiting[file] = nil
+  opened.waits[file] = nil
   if outcome == "raised" then return opened:note_failure(CLOSED_IN_VAIN) end
   opened.warning = WRITE_IGNORED
 end
@@ -110,12 +110,16 @@ local function flush_or_wait(opened, file)
   return update_wait(opened, file, try_flush(opened, file) or find_lack_of_space(opened, file))
 end
 
+local function drop_buffer(opened, file)
+  core.drop_stream_buffer(file)
+  opened:end_wait(file)
+  note_empty(opened, file)
+end
+
 local function flush_or_drop(opened, file)
   local reason = try_flush(opened, file)
-  opened:end_wait(file)
-  if not reason then return end
-  core.drop_stream_buffer(file)
-  note_empty(opened, file)
+  if not reason then return opened:end_wait(file) end
+  drop_buffer(opened, file)
   note_blocked(opened, file)
   opened:note_failure(file_failure.of_write(reason))
 end
@@ -156,7 +160,7 @@ function file_buffers.check(opened, outcome)
   for file, is_writable in pairs(opened.is_writable) do
     if is_writable and io_type(file) == "file" then check_file(opened, file, outcome) end
   end
-  for file in pairs(opened.is_waiting) do
+  for file in pairs(opened.waits) do
     if io_type(file) ~= "file" then note_failed_close(opened, file, outcome) end
   end
 end
@@ -205,6 +209,18 @@ function file_buffers.flush_or_drop(opened)
   end
   if opened.opened_on_full_disk then opened.warning = WRITE_IGNORED end
   opened.opened_on_full_disk = nil
+end
+
+--- Drops the waiting buffers that have only the output of this job, whose run has ended.
+---@param opened sediment.job.opened_files
+---@param job sediment.job.files
+function file_buffers.drop_output_of(opened, job)
+  for file, wait in pairs(opened.waits) do
+    local was_writer = wait.writers[job]
+    wait.writers[job] = nil
+    local is_unneeded = was_writer and not next(wait.writers)
+    if is_unneeded and io_type(file) == "file" then drop_buffer(opened, file) end
+  end
 end
 
 return file_buffers

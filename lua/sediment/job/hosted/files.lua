@@ -30,12 +30,13 @@ function Files:has_failed() return self.opened.failures > self.known_failures en
 
 function Files:begin_run() self.opened.running[self] = true end
 
---- The next run repeats this one's output, so a buffer that waits must not hold it up. But that
---- buffer may also have the output of another job of the script.
+--- The next run repeats this one's output, so a buffer that waits must not hold up any job.
 function Files:end_run()
   local opened = self.opened
   opened.running[self] = nil
-  if not next(opened.running) then
+  if next(opened.running) then
+    file_buffers.drop_output_of(opened, self)
+  else
     file_buffers.flush_or_drop(opened)
     opened.warning = nil
   end
@@ -46,7 +47,9 @@ end
 
 function Files:begin_step()
   local opened = self.opened
-  if next(opened.is_waiting) then file_buffers.check(opened, "unseen") end
+  opened.stepping = self
+  -- The program may have called io.popen since the last step.
+  if not next(opened.callers) then file_buffers.check(opened, "unseen") end
   file_buffers.reopen_deleted(opened)
 end
 

@@ -12,12 +12,17 @@ local TRACKED_MAX = 16 -- Each tracked file is checked before each record.
 
 ---@alias sediment.job.buffer_level "empty"|"filled"|"half full"
 
+---@class sediment.job.file_wait
+---@field size integer of the buffer, when a job last tried to flush it
+---@field writers table<sediment.job.files, true> the jobs that have output in it
+
 ---@class sediment.job.opened_files
 ---@field is_writable table<file*, boolean> by each file
 ---@field paths table<file*, string> as the script has given them to io.open; a pipe has none
 ---@field has_outputs? boolean the script has ever opened a file for writing, other than a pipe
 ---@field truncates? boolean it has opened an output that a new run might empty
 ---@field running table<sediment.job.files, true> the jobs that have a run
+---@field stepping? sediment.job.files the one that has begun a step last
 ---@field failures integer how often output was lost
 ---@field last_failure? string
 ---@field chunks table<function, true> the script, each time that it was loaded
@@ -28,7 +33,7 @@ local TRACKED_MAX = 16 -- Each tracked file is checked before each record.
 ---@field warning? string of output that the next commit lacks, because it is left to the script
 ---@field opened_on_full_disk? file* until its first check, which misses it if it is closed by then
 ---@field was_blocked table<file*, true> those that have failed or waited since the last commit
----@field is_waiting table<file*, true> those whose buffers wait for disk space
+---@field waits table<file*, sediment.job.file_wait> of the buffers that wait for disk space
 ---@field appends table<file*, boolean> it has the mode "a" or "a+"
 ---@field backups table<file*, userdata> of their buffers; core.poll_streams updates them too
 ---
@@ -55,7 +60,7 @@ function OpenedFiles.of(path)
     chunks = weak_set(),
     tracked = weak_set(),
     was_blocked = weak_set(),
-    is_waiting = {},
+    waits = {},
     appends = weak_set(),
     backups = weak_set(),
     callers = weak_set(),
@@ -138,7 +143,7 @@ end
 --- Only a file that is tracked or waits has a backup. Another's would lack later records.
 ---@param file file*
 function OpenedFiles:back_up(file)
-  local stays_current = self.tracked[file] or self.is_waiting[file]
+  local stays_current = self.tracked[file] or self.waits[file]
   if not stays_current then return end
   self.backups[file] = self.backups[file] or core.new_stream_backup()
   core.save_stream_backup(self.backups[file], file)
@@ -159,19 +164,22 @@ end
 --- A hook may free the disk and then close the file. Only a `close` that succeeds ends the wait.
 ---@param file file*
 function OpenedFiles:begin_wait(file)
-  self.is_waiting[file] = true
+  local wait, size = self.waits[file] or { size = 0, writers = {} }, core.stream_buffer_size(file)
+  -- Each job tries a flush right after its records, so any new output is that job's.
+  if size > wait.size then wait.writers[self.stepping] = true end
+  self.waits[file], wait.size = wait, size
   self:back_up(file)
   if self.watched[file] then return end -- A file has only one observer.
   close_watch.start(file, function(has_failed_write, is_closed)
-    if is_closed and not has_failed_write then self.is_waiting[file] = nil end
+    if is_closed and not has_failed_write then self.waits[file] = nil end
   end)
 end
 
 ---@param file file*
 function OpenedFiles:end_wait(file)
-  if not self.is_waiting[file] then return end
+  if not self.waits[file] then return end
   if not self.watched[file] then close_watch.stop(file) end
-  self.is_waiting[file] = nil
+  self.waits[file] = nil
   if not self.tracked[file] then self.backups[file] = nil end
 end
 

@@ -55,7 +55,7 @@ end
 function WRAPPERS.close(opened, close)
   return function(...)
     local file = select("#", ...) == 0 and default_output() or ...
-    if opened.watched[file] or opened.is_waiting[file] then return file:close() end
+    if opened.watched[file] or opened.waits[file] then return file:close() end
     return close(...)
   end
 end
