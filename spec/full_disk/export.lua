@@ -15,8 +15,7 @@ local SCRIPTS = {
   batches = { fields = [[on_batch = function(records)
     for _, record in ipairs(records) do out:write(record.value, "\n") end
   end]] },
-  -- That flush writes the part of the waiting buffer that fits.
-  flushes = { fields = WRITE .. ", on_commit = function() out:flush() end" },
+  -- The flush in io.popen writes the part of the waiting buffer that fits.
   commands = { fields = WRITE .. ", on_commit = function() io.popen 'true':close() end" },
   -- The padding leaves an odd number of blocks, so both files need the last one in the same commit.
   twins = { fields = [[commit_every = 10, on_record = function(record)

@@ -1,11 +1,11 @@
 -- A script file of store:job that leaves its flushes to the job. While the global IS_ROTATING is
--- set, each tick opens its file again. Its flush for that drops a buffer that waits for space.
+-- set, each tick moves its open file to whatever has that name, and keeps the buffer.
+local core = require "sediment.core"
+
 local out = assert(io.open("exported", "a"))
 
 local function rotate()
-  if not (rawget(_G, "IS_ROTATING") and out:flush()) then return end
-  out:close()
-  out = assert(io.open("exported", "a"))
+  if rawget(_G, "IS_ROTATING") then core.reopen_stream(out, "exported") end
 end
 
 return {

@@ -33,7 +33,7 @@ local BACKLOGS = rawget(_G, "jit") and {
 local EXPORTS = {
   "records a file", "records a+ file", "records a directory", "records a all", "records a+ all",
   "records w all", "batches a file", "batches a+ all", "others a idle", "twins w all",
-  "flushes a back", "commands w back",
+  "commands a back", "commands w back",
 }
 
 local function run(fs, command)

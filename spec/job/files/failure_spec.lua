@@ -23,12 +23,12 @@ describe("a script file of store:job whose output fails", function()
   local DROPPING = "on_record = function(r) " .. FILL ..
     " %s(out:write(r.value:rep(r.offset == 1 and 9000 or 1))) end"
 
-  for mode, expected in pairs { a = "13", w = "3" } do
+  for _, mode in ipairs { "a", "w" } do
     it("keeps its state if it ignores a write that drops a buffer of the mode " .. mode, function()
       local counting = "commit_every = 1000, init = function() OUT = (OUT or 0) + 1 end, "
       local opening = ("local out = io.open(PATH, '%s')"):format(mode)
       local stats = assert(fixture.drain(write(opening, counting .. DROPPING:format "type")))
-      assert.same({ 3, 1, expected }, { committed(), rawget(_G, "OUT"), exported() })
+      assert.same({ 3, 1, "3" }, { committed(), rawget(_G, "OUT"), exported() })
       assert.matches("the job commits its record", stats.warnings[1])
     end)
   end
@@ -44,30 +44,45 @@ describe("a script file of store:job whose output fails", function()
     assert.same({ 3, 1 }, { committed(), rawget(_G, "OUT") })
   end)
 
-  it("appends the earlier output if an asserted write makes a dead letter", function()
-    local opening = "local out = io.open(PATH, 'a') OUT = (OUT or 0) + 1"
-    local path = write(opening, "dead_letter = 'dead', " .. DROPPING:format "assert")
-    assert.equal(1, assert(fixture.drain(path)).dead_letters)
-    assert.same({ 3, 1, "13" }, { committed(), rawget(_G, "OUT"), exported() })
-  end)
-
-  for title, calls in pairs {
-    ["a module's popen"] = "_G.io.popen('true'):close() assert(out:write(r.value))",
-    ["its own popen"] = "assert(out:write(r.value)) io.popen('true'):close()",
-  } do
-    it("loses nothing if " .. title .. " drops a buffer", function()
-      local export = "on_record = function(r) " .. FILL .. " " .. calls .. " end"
-      assert(fixture.drain(write("local out = io.open(PATH, 'a')", export)))
-      assert.same({ 3, "123" }, { committed(), exported() })
+  for _, check in ipairs { "assert", "require_success" } do
+    it("appends the earlier output if a write in " .. check .. " makes a dead letter", function()
+      local top_level = [[local out = io.open(PATH, 'a') OUT = (OUT or 0) + 1
+        local function require_success(is_written) assert(is_written, "no export") end]]
+      local path = write(top_level, "dead_letter = 'dead', " .. DROPPING:format(check))
+      assert.equal(1, assert(fixture.drain(path)).dead_letters)
+      assert.same({ 3, 1, "13" }, { committed(), rawget(_G, "OUT"), exported() })
     end)
   end
 
-  it("restores the output of several records", function()
-    for n = 4, 6 do assert(input:append(nil, tostring(n))) end
-    local export = "on_record = function(r) " .. FILL:gsub("== 1", "== 4") ..
-      " if r.offset == 4 then out:flush() end out:write(r.value) end"
+  it("loses nothing if its popen drops a buffer", function()
+    local calls = " assert(out:write(r.value)) io.popen('true'):close() end"
+    local export = "on_record = function(r) " .. FILL .. calls
     assert(fixture.drain(write("local out = io.open(PATH, 'a')", export)))
-    assert.equal("123456", exported())
+    assert.same({ 3, "123" }, { committed(), exported() })
+  end)
+
+  it("warns if a module's popen drops a buffer", function()
+    local calls = " _G.io.popen('true'):close() assert(out:write(r.value)) end"
+    local export = "on_record = function(r) " .. FILL .. calls
+    local stats = assert(fixture.drain(write("local out = io.open(PATH, 'a')", export)))
+    assert.matches("the job commits its record", stats.warnings[1])
+  end)
+
+  it("restores the output of several records after a failed assertion", function()
+    for n = 4, 6 do assert(input:append(nil, tostring(n))) end
+    local export = "dead_letter = 'dead', on_record = function(r) " .. FILL:gsub("== 1", "== 4") ..
+      " if r.offset == 4 then assert(out:flush()) end out:write(r.value) end"
+    assert(fixture.drain(write("local out = io.open(PATH, 'a')", export)))
+    assert.equal("12346", exported())
+  end)
+
+  it("is stopped after a loss if it has a command that a new run would start again", function()
+    local top_level = "local out = io.open(PATH, 'a') OUT = io.popen('cat', 'w')"
+    local rotate = "dead_letter = 'dead', on_record = function(r) " .. FILL ..
+      " out:write(r.value) if r.offset == 1 then assert(out:close()) end end"
+    fixture.fails("io", "would retry", write(top_level, rotate))
+    assert.equal(0, committed())
+    rawget(_G, "OUT"):close()
   end)
 
   for title, fields in pairs { ["without state"] = "", ["with tables"] = "tables = { n = {} }," } do

@@ -45,28 +45,25 @@ describe("a script file of store:job whose output is full", function()
     end)
   end
 
-  for title, action in pairs {
-    ["a tick's flush"] = "out:flush()", ["io.popen"] = "_G.io.popen('true'):close()",
-  } do
-    it("keeps its output and its state if " .. title .. " drops a waiting buffer", function()
-      fill_disk()
-      local fields = [[on_record = function(r)
-          out:write(r.value) OUT.records = OUT.records + 1
-        end,
-        tick_ms = 1, on_tick = function() if OUT.is_due then OUT.is_due = false %s end end]]
-      local top_level = "local out = io.open(PATH, 'a') OUT = OUT or { records = 0 }"
-      local job = start(write(top_level, fields:format(action)))
-      await_retry(job)
-      local seen = rawget(_G, "OUT")
-      seen.is_due = true
-      while seen.is_due do assert(job:run(5)) end
-      assert(job:run(50))
-      assert.same({ 0, "retrying" }, { committed(), job:stats().state })
-      free_disk()
-      assert(job:wait(60000))
-      assert.same({ "123", 3 }, { exported(), seen.records })
-    end)
-  end
+  it("keeps its output and its state if its tick's popen drops a waiting buffer", function()
+    fill_disk()
+    local fields = [[on_record = function(r)
+        out:write(r.value) OUT.records = OUT.records + 1
+      end,
+      tick_ms = 1, on_tick = function()
+        if OUT.is_due then OUT.is_due = false io.popen('true'):close() end
+      end]]
+    local job = start(write("local out = io.open(PATH, 'a') OUT = OUT or { records = 0 }", fields))
+    await_retry(job)
+    local seen = rawget(_G, "OUT")
+    seen.is_due = true
+    while seen.is_due do assert(job:run(5)) end
+    assert(job:run(50))
+    assert.same({ 0, "retrying" }, { committed(), job:stats().state })
+    free_disk()
+    assert(job:wait(60000))
+    assert.same({ "123", 3 }, { exported(), seen.records })
+  end)
 
   it("waits until the deleted directory of a full file exists again", function()
     assert(disk.run(("cd '%s' && mkdir out && ln -s /dev/full out/a"):format(directory)) == 0)
@@ -113,7 +110,8 @@ describe("a script file of store:job whose output is full", function()
 
     for action, code in pairs {
       ["frees the disk"] = "OUT = os.remove(PATH)",
-      ["handles a failed flush"] = "if not out:flush() then OUT = os.remove(PATH) end",
+      ["repeats its output after a failed flush"] = -- The job waits after the first record.
+        "if not out:flush() then OUT = os.remove(PATH) out:write '1' end",
     } do
       it("has a job " .. title .. " continue if on_commit " .. action, function()
         fill_disk()
@@ -136,7 +134,8 @@ describe("a script file of store:job whose output is full", function()
 
   for title, action in pairs {
     ["closes it"] = "out:close() out = nil",
-    ["gives it up after a failed flush"] = "if not out:flush() then out:close() out = nil end",
+    ["closes it after a failed flush"] = "if not out:flush() then out:close() out = nil end",
+    ["leaves it open after a failed flush"] = "if not out:flush() then out = nil end",
   } do
     for hook, fields in pairs { on_tick = "tick_ms = 1, ", on_commit = "" } do
       it("continues with a warning if " .. hook .. " " .. title, function()

@@ -5,7 +5,8 @@
 -- waits.
 --
 -- A failure that the script's own call reports is the script's to judge, since the file may be only
--- a debug log. If the script continues, so does the job, with a warning.
+-- a debug log. If the script continues, so does the job, with a warning. It then restores nothing,
+-- because the script may have given up the file, or may write that output again.
 --
 -- An operator may delete or move a file to make space. The open file would keep that space, or take
 -- output that nobody can read. So if a file that has failed or waited has lost its name, the job
@@ -26,6 +27,7 @@ local COMMAND_ENDED = "a command that the script writes to has ended, and the jo
 ---@alias sediment.job.call_outcome
 ---| "continued"
 ---| "raised"
+---| "dead letter" # It has raised an error that does not quote the failure, and the job continues.
 ---| "unseen" # It could not see the failure, which was that of the flush in io.popen.
 
 -- ---- one file ----
@@ -47,7 +49,7 @@ local function check_file(opened, file, outcome)
   if not opened.is_writable[file] then return end
 
   -- After its own failed call, the script may have moved in a file that does not append.
-  local may_restore = opened.appends[file] or outcome == "unseen"
+  local may_restore = outcome == "unseen" or (outcome ~= "continued" and opened.appends[file])
   local is_restored = may_restore and opened:restore_buffer(file)
   opened:back_up(file)
   if buffer_mode == "no" or (is_restored and outcome == "unseen") then return end
@@ -81,7 +83,7 @@ local function note_empty(opened, file)
 end
 
 -- Returns why the file has not taken its buffer.
-local function try_flush(opened, file)
+local function try_flush_file(opened, file)
   local reason, is_lost = core.flush_stream(file, opened.paths[file])
   if reason and has_command_ended(opened, file) then
     opened.warning = COMMAND_ENDED
@@ -106,8 +108,9 @@ local function update_wait(opened, file, reason)
   return reason
 end
 
-local function flush_or_wait(opened, file)
-  return update_wait(opened, file, try_flush(opened, file) or find_lack_of_space(opened, file))
+local function flush_file_or_wait(opened, file)
+  local reason = try_flush_file(opened, file) or find_lack_of_space(opened, file)
+  return update_wait(opened, file, reason)
 end
 
 local function drop_buffer(opened, file)
@@ -116,8 +119,8 @@ local function drop_buffer(opened, file)
   note_empty(opened, file)
 end
 
-local function flush_or_drop(opened, file)
-  local reason = try_flush(opened, file)
+local function flush_file_or_drop(opened, file)
+  local reason = try_flush_file(opened, file)
   if not reason then return opened:end_wait(file) end
   drop_buffer(opened, file)
   note_blocked(opened, file)
@@ -129,7 +132,7 @@ end
 local function make_room_in(opened, file, old_level)
   check_file(opened, file, "continued")
   local level = opened.tracked[file]
-  if level == "half full" then return flush_or_wait(opened, file) end
+  if level == "half full" then return flush_file_or_wait(opened, file) end
   local was_emptied = old_level == "empty" or opened.was_blocked[file]
   local has_first_output = was_emptied and level == "filled"
   if not has_first_output then return nil end
@@ -187,12 +190,12 @@ end
 --- any is left, for which the job must wait.
 ---@param opened sediment.job.opened_files
 ---@return string?
-function file_buffers.flush_or_wait(opened)
+function file_buffers.try_flush(opened)
   file_buffers.check(opened, "continued")
   local reason
   for file, is_writable in pairs(opened.is_writable) do
     if is_writable and io_type(file) == "file" then
-      reason = flush_or_wait(opened, file) or reason
+      reason = flush_file_or_wait(opened, file) or reason
     end
   end
   return reason and file_failure.of_write(reason)
@@ -204,7 +207,7 @@ function file_buffers.flush_or_drop(opened)
   for file, is_writable in pairs(opened.is_writable) do
     if io_type(file) == "file" then
       check_file(opened, file, "continued")
-      if is_writable then flush_or_drop(opened, file) end
+      if is_writable then flush_file_or_drop(opened, file) end
     end
   end
   if opened.opened_on_full_disk then opened.warning = WRITE_IGNORED end

@@ -43,7 +43,7 @@ local function watch_files(host, files, has_views)
     return
   end
   function host.flush_output() return files:flush(host.notify) end
-  function host.try_flush() return file_buffers.flush_or_wait(files.opened) end
+  function host.try_flush() return file_buffers.try_flush(files.opened) end
   function host.make_room() return files:make_room() end
   function host.watch_files(...) return files:watch_records(...) end
   function host.check_files() file_buffers.check(files.opened, "continued") end
