@@ -1,5 +1,12 @@
 -- Finds out at a start whether the script has been edited: whether the last complete build of some
 -- view was by a different script. An edit lasts over restarts, until all views are current again.
+--
+-- Scripts are compared by their digests. For a script with the text T and the modules M:
+--
+--   plan.text_digest           T, of the present script
+--   plan.digest                T+M, of the present script
+--   last_build.digest          T+M, of the last build's script; only T if release 0.7.0 made it
+--   last_build.stored_digest   the part of that which 0.7.0 reads, usually T
 local memo = require "sediment.job.view.memo"
 local passes = require "sediment.job.view.passes"
 local versions = require "sediment.job.view.versions"
@@ -13,7 +20,6 @@ local edit = {}
 ---@field is_assumed boolean there may have been no edit. The script's text is the same, and its
 --- last build was by release 0.7.0, which saves no digest of the script's modules
 
--- A `text_digest` covers only the script's file, and a `digest` also its modules (versions.lua).
 local function is_edited(view)
   return view.last_build ~= nil and view.last_build.digest ~= view.job.plan.digest
 end
@@ -49,8 +55,7 @@ local function find_edit(job)
 
   -- One commit completes all views of a script, so one of their builds stands for all.
   local last_build = edited_views[#edited_views].last_build
-  -- A full digest is the text's, followed by the modules'. If the last build's equals that first
-  -- part, the text is the same, and the build has only saved no digest of the modules.
+  -- The text is the same, and that build has saved no digest of the modules.
   local lacks_only_modules = last_build.digest == job.plan.text_digest
   return { replacements = find_replacements(edited_views), is_assumed = lacks_only_modules }
 end
@@ -75,9 +80,8 @@ end
 
 -- Makes an edit of only a module visible to release 0.7.0, which may take the job over.
 --
--- Say that the last build had the text T and the modules M1, and the script now has T and M2. The
--- memo's key COMPLETE then stores the digest T, and MODULES has the full digest T+M1. 0.7.0 reads
--- only COMPLETE, and would see no edit. So this writes T+M1 to COMPLETE.
+-- 0.7.0 compares `stored_digest` with the present text's digest, and after such an edit both are T.
+-- Storing T+M in its place makes them differ.
 local function show_edit_to_old_release(view)
   if not is_edited(view) then return end
   local build = view.last_build --[[@as sediment.view.build]]

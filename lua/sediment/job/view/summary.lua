@@ -5,6 +5,10 @@ local memo = require "sediment.job.view.memo"
 
 local summary = {}
 
+-- The code of this file's warnings. They are only advice, which must not keep an alert firing, and
+-- store:job removes warnings of this code from its statistics while no row fails.
+local ADVICE_CODE = "failing_row"
+
 local LINE = "view %s: %d rows read%s; keys: %d added, %d changed, %d removed"
 local MIXED_TYPES = 'part %d has had numbers and numbers as text, but 7 and "7" are different keys'
 
@@ -102,23 +106,21 @@ function summary.line(name, counts)
   return LINE:format(name, counts.rows, text, counts.added, counts.changed, counts.removed)
 end
 
--- store:job removes warnings with the code `failing_row` from `stats.warnings` whenever no row
--- fails. These warnings are only advice, so they use that code to avoid keeping an alert firing.
 local function warn_once(view, text)
   local message, given = ("view %s: %s"):format(view.name, text), view.summary.warnings
-  if not given[message] then view.job.run.notify(message, "warning", "failing_row") end
+  if not given[message] then view.job.run.notify(message, "warning", ADVICE_CODE) end
   given[message] = true
 end
 
 local function warn_of_empty_view(view)
-  local run, counts = view.job.run, view.summary
-  local lacks_format = counts.rows > 0 and not run.script.format
+  local lacks_format = view.summary.rows > 0 and not view.job.run.script.format
   local hint = lacks_format and "; the script has no format" or ""
   warn_once(view, "no row gave a result, so the view is empty" .. hint)
-  -- `failed` counts groups too, so this only approximates that all rows have failed.
-  local has_only_failures = counts.idle == 0 and counts.failed > 0 and counts.failed >= counts.rows
-  -- The command takes its exit status from `failed_view`.
-  if has_only_failures then run.counts.failed_view = view.name end
+end
+
+-- `failed` counts groups too, so this only approximates that all rows have failed.
+local function has_only_failures(counts)
+  return counts.idle == 0 and counts.failed > 0 and counts.failed >= counts.rows
 end
 
 local function warn_of_futile_joins(view)
@@ -138,7 +140,10 @@ local function finish_build(view)
   if view.job.loading.state == "mirroring" then return end
 
   local has_read_rows_or_removed_keys = counts.rows + counts.removed > 0
-  if has_read_rows_or_removed_keys and view.out:count_keys() == 0 then warn_of_empty_view(view) end
+  local is_left_empty = has_read_rows_or_removed_keys and view.out:count_keys() == 0
+  if is_left_empty then warn_of_empty_view(view) end
+  -- `sediment run` exits with an error if `failed_view` is set.
+  if is_left_empty and has_only_failures(counts) then run.counts.failed_view = view.name end
   warn_of_futile_joins(view)
 end
 

@@ -45,13 +45,17 @@ local function needs_commit_first(scan)
   return view.out.writes:count() > 0 or has_unpublished_groups
 end
 
+-- Each record can add keys to the list CHANGED, so its scan could fall behind if it paused for
+-- records. Its slice therefore lasts until the job must return to its host.
+local function extend_slice(run) run.pause_at = run.return_at end
+
 local function take_scan_slice(job, scan)
   local run = job.run
-  if needs_commit_first(scan) then commit_now(run) end
-  -- A slice usually ends at `pause_at`, but a slice of CHANGED may last until the job must return
-  -- to its host. Each record can add keys to that list, so shorter slices could fall behind.
-  if scan.prefix == memo.CHANGED then run.pause_at = run.return_at end
-  schedule_commit(run) -- take_slice has scheduled one, but commit_now may have cleared that.
+  if needs_commit_first(scan) then
+    commit_now(run)
+    schedule_commit(run) -- The next one is for this slice's writes.
+  end
+  if scan.prefix == memo.CHANGED then extend_slice(run) end
   scan.turn = job.slice_count
   scan_slices.take(scan)
   if not states.has_work(job) then commit_now(run) end
