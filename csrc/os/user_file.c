@@ -118,22 +118,28 @@ static bool is_directory_on_device(const char *path, dev_t device) {
   return stat(dirname(copy), &directory) == 0 && directory.st_dev == device;
 }
 
+/* A move within the volume frees no space, and may be the script's own. */
+static bool is_renamed(int fd, const char *path) {
+  struct stat opened;
+  bool has_name = fstat(fd, &opened) == 0 && S_ISREG(opened.st_mode) && opened.st_nlink > 0;
+  return has_name && is_directory_on_device(path, opened.st_dev);
+}
+
 /* A FIFO is its reader's to create. If the file's volume was unmounted, a new file would lie
 ** beneath the mount point, where the next mount hides it. */
-static bool may_create_again(int fd, const char *path) {
+static bool may_create_again(int fd) {
   struct stat opened;
   /* FUSE and NFS may forget a deleted file. */
   if (fstat(fd, &opened) != 0) return errno == ENOENT || errno == ESTALE;
-  if (S_ISFIFO(opened.st_mode)) return false;
   bool may_be_unmounted = S_ISREG(opened.st_mode) && opened.st_nlink > 0;
-  return !may_be_unmounted || is_directory_on_device(path, opened.st_dev);
+  return !S_ISFIFO(opened.st_mode) && !may_be_unmounted;
 }
 
 int sdm_user_file_reopen(int fd, const char *path, bool is_readable) {
   int flags = fcntl(fd, F_GETFL);
   bool is_output = flags >= 0 && (!is_readable || (flags & O_APPEND));
-  if (!is_output || sdm_user_file_has_path(fd, path)) return 0;
-  int create = may_create_again(fd, path) ? O_CREAT : 0;
+  if (!is_output || sdm_user_file_has_path(fd, path) || is_renamed(fd, path)) return 0;
+  int create = may_create_again(fd) ? O_CREAT : 0;
   /* The new file may need the space of the deleted one. Until it exists, writes must fail. */
   if (sdm_user_file_is_deleted(fd)) open_in_place(fd, "/dev/full", O_WRONLY);
   return open_in_place(fd, path, (is_readable ? O_RDWR : O_WRONLY) | create);

@@ -33,8 +33,9 @@ bool sdm_user_file_has_path(int fd, const char *path);
 
 bool sdm_user_file_is_deleted(int fd);
 
-/* If a file that is write-only or appends no longer has that path, this opens the path in its
-** place, for appending. Returns why that has failed, or 0. A deleted file is freed either way. */
+/* If a file that is write-only or appends was deleted, or has lost its volume, this opens the path
+** in its place, for appending. Returns why that has failed, or 0. A deleted file is freed either
+** way. */
 int sdm_user_file_reopen(int fd, const char *path, bool is_readable);
 
 /* Returns a descriptor for sdm_user_file_matches, or -1, in which no file matches. */

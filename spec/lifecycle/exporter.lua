@@ -1,11 +1,11 @@
 -- A script file of store:job that leaves its flushes to the job. While the global IS_ROTATING is
--- set, each tick moves its open file to whatever has that name, and keeps the buffer.
+-- set, each tick points its open file to a full disk, and keeps the buffer.
 local core = require "sediment.core"
 
 local out = assert(io.open("exported", "a"))
 
 local function rotate()
-  if rawget(_G, "IS_ROTATING") then core.reopen_stream(out, "exported") end
+  if rawget(_G, "IS_ROTATING") then core.reopen_stream(out, "/dev/full") end
 end
 
 return {

@@ -235,10 +235,10 @@ static int reopen_stream(lua_State *L) {
   return 0;
 }
 
-/* core.is_stream_lost(file) -> whether it is write-only and deleted, so that nobody can read it */
-static int is_stream_lost(lua_State *L) {
+/* core.is_stream_deleted(file) -> boolean */
+static int is_stream_deleted(lua_State *L) {
   FILE *stream = open_stream(L, 1);
-  lua_pushboolean(L, stream && !__freadable(stream) && sdm_user_file_is_deleted(fileno(stream)));
+  lua_pushboolean(L, stream && sdm_user_file_is_deleted(fileno(stream)));
   return 1;
 }
 
@@ -319,7 +319,7 @@ const luaL_Reg sdml_streams_functions[] = {
     {"drop_stream_buffer", drop_stream_buffer},
     {"check_stream_space", check_stream_space},
     {"reopen_stream", reopen_stream},
-    {"is_stream_lost", is_stream_lost},
+    {"is_stream_deleted", is_stream_deleted},
     {"take_write_errno", take_write_errno},
 #if LUA_VERSION_NUM >= 503
     {"watch_close", watch_close},

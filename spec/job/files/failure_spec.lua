@@ -287,6 +287,39 @@ describe("a script file of store:job whose output fails", function()
     assert.equal(0, committed())
   end)
 
+  it("does not get back a file that it has removed after its failed write", function()
+    fill_disk()
+    local export = [[dead_letter = "dead", on_record = function(r)
+      if OUT then return end
+      OUT = io.open(PATH, "w") OUT:setvbuf "no"
+      local is_written, message = OUT:write(r.value)
+      if not is_written then os.remove(PATH) error(message) end
+    end]]
+    assert.equal(1, assert(fixture.drain(write("", export))).dead_letters)
+    assert.is_nil((io.open(directory .. "out")))
+  end)
+
+  it("does not get back a file that its on_batch has removed after a failed write", function()
+    fill_disk()
+    local export = [[on_batch = function()
+      if OUT then return end
+      local out = io.open(PATH, "w") out:setvbuf "no"
+      if not out:write "x" then OUT = os.remove(PATH) end
+    end]]
+    assert(start(write("", export)):wait(60000))
+    assert.is_nil((io.open(directory .. "out")))
+  end)
+
+  it("continues with dead letters however many of its files have failed", function()
+    for n = 4, 40 do assert(input:append(nil, tostring(n))) end
+    fill_disk()
+    local export = [[dead_letter = "dead", on_record = function(r)
+      table.insert(OUT, (io.open(PATH, "w")))
+      assert(OUT[#OUT]:write(r.value:rep(9000)))
+    end]]
+    assert.equal(40, assert(fixture.drain(write("OUT = {}", export))).dead_letters)
+  end)
+
   it("may handle the failure of a file without a buffer", function()
     fill_disk()
     assert(start(write("local out = io.open(PATH, 'a') out:setvbuf 'no'", EXPORT)):wait())

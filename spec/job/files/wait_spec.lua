@@ -371,6 +371,18 @@ describe("a script file of store:job whose output is full", function()
     assert.same({ nil, "File too large" }, { within, beyond })
   end)
 
+  it("continues in a file that its script has renamed", function()
+    local top_level = "local out = io.open(PATH .. '.new', 'w') os.rename(PATH .. '.new', PATH)"
+    local restore
+    rawset(_G, "OUT", function() restore = restore or exhaust.disk() end)
+    local job = start(write(top_level, "on_record = function(r) out:write(r.value) OUT() end"))
+    local has_waited = pcall(await_retry, job)
+    restore()
+    assert.is_true(has_waited)
+    assert(job:wait(60000))
+    assert.same({ "123" }, { exported(), (io.open(directory .. "out.new")) })
+  end)
+
   it("waits while the file would exceed the process's limit", function()
     local fields = [[on_record = function(r) out:write(r.value) OUT() end]]
     local restore

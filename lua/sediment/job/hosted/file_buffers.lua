@@ -8,9 +8,9 @@
 -- a debug log. If the script continues, so does the job, with a warning. It then restores nothing,
 -- because the script may have given up the file, or may write that output again.
 --
--- An operator may delete or move a file to make space. The open file would keep that space, or take
--- output that nobody can read. So if a file that has failed or waited has lost its name, the job
--- opens that name in its place. The script keeps its handle, and the buffer.
+-- An operator may delete a file to make space. The open file would keep that space, or take output
+-- that nobody can read. So if a file is deleted during a wait, or while `on_batch` fails to write,
+-- the job opens its name again. The script keeps its handle, and the buffer.
 local core = require "sediment.core"
 local file_failure = require "sediment.base.file_failure"
 
@@ -26,16 +26,32 @@ local COMMAND_ENDED = "a command that the script writes to has ended, and the jo
 --- What the script has done after any failed write.
 ---@alias sediment.job.call_outcome
 ---| "continued"
----| "raised"
----| "dead letter" # It has raised an error that does not quote the failure, and the job continues.
+---| "raised" # It has raised an error, which stops the job.
+---| "dead letter" # It has raised the failure as its error, and the job continues.
+---| "other dead letter" # As before, but with an error that does not quote the failure.
 ---| "unseen" # It could not see the failure, which was that of the flush in io.popen.
 
 -- ---- one file ----
 
+-- The operator may delete any of the outputs. One that is deleted already is left out, because
+-- that may be the script's own work.
+local function note_other_outputs(opened)
+  for file, is_writable in pairs(opened.is_writable) do
+    if is_writable and not core.is_stream_deleted(file) then opened.was_blocked[file] = true end
+  end
+end
+
 local function note_blocked(opened, file)
   if not opened.is_writable[file] then return end
+  if not next(opened.was_blocked) then note_other_outputs(opened) end
   opened.was_blocked[file] = true
-  core.reopen_stream(file, opened.paths[file])
+end
+
+-- Whether the script has treated the failure as an error, so that earlier records must not be
+-- committed without their output. The level of a file that is not tracked is unknown, which is no
+-- reason to stop a job with dead letters.
+local function forbids_loss(outcome, old_level)
+  return outcome == "raised" or (outcome == "dead letter" and old_level ~= nil)
 end
 
 local function check_file(opened, file, outcome)
@@ -44,8 +60,10 @@ local function check_file(opened, file, outcome)
   if old_level then opened.tracked[file] = level end
   if opened.opened_on_full_disk == file then opened.opened_on_full_disk = nil end
   if not has_failed then return opened:back_up(file) end
-  note_blocked(opened, file)
-  if opened.watched[file] then return opened:note_failure(file_failure.EARLIER_WRITE) end
+  if opened.watched[file] then
+    note_blocked(opened, file)
+    return opened:note_failure(file_failure.EARLIER_WRITE)
+  end
   if not opened.is_writable[file] then return end
 
   -- After its own failed call, the script may have moved in a file that does not append.
@@ -53,7 +71,7 @@ local function check_file(opened, file, outcome)
   local is_restored = may_restore and opened:restore_buffer(file)
   opened:back_up(file)
   if buffer_mode == "no" or (is_restored and outcome == "unseen") then return end
-  if outcome ~= "raised" then
+  if not forbids_loss(outcome, old_level) then
     opened.warning = WRITE_IGNORED
     return
   end
@@ -66,7 +84,7 @@ end
 -- A hook has closed a waiting file in vain, which drops its buffer.
 local function note_failed_close(opened, file, outcome)
   opened.waits[file] = nil
-  if outcome == "raised" then return opened:note_failure(CLOSED_IN_VAIN) end
+  if forbids_loss(outcome, "filled") then return opened:note_failure(CLOSED_IN_VAIN) end
   opened.warning = WRITE_IGNORED
 end
 
@@ -168,13 +186,10 @@ function file_buffers.check(opened, outcome)
   end
 end
 
---- Call it before each step. An idle file that was deleted may hold the space that is needed.
+--- Call it before each step.
 ---@param opened sediment.job.opened_files
 function file_buffers.reopen_deleted(opened)
-  if not next(opened.was_blocked) then return end
-  for file, path in pairs(opened.paths) do
-    if opened.was_blocked[file] or core.is_stream_lost(file) then core.reopen_stream(file, path) end
-  end
+  for file in pairs(opened.was_blocked) do core.reopen_stream(file, opened.paths[file]) end
 end
 
 --- Call it after the script has raised the error of a write. It may have closed a file in vain.

@@ -80,8 +80,9 @@ end
 function Files:check_failed_call(message, has_dead_letters)
   local opened, reason = self.opened, core.take_write_errno()
   local is_due_to_write = reason and message:find(reason, 1, true)
-  local continues_past_other_error = has_dead_letters and not is_due_to_write
-  file_buffers.check(opened, continues_past_other_error and "dead letter" or "raised")
+  local outcome = "raised"
+  if has_dead_letters then outcome = is_due_to_write and "dead letter" or "other dead letter" end
+  file_buffers.check(opened, outcome)
   opened.opened_on_full_disk = nil
   if is_due_to_write then file_buffers.check_closed(opened) end
 end

@@ -32,7 +32,7 @@ local TRACKED_MAX = 16 -- Each tracked file is checked before each record.
 ---@field tracked table<file*, sediment.job.buffer_level> as of the last check of each
 ---@field warning? string of output that the next commit lacks, because it is left to the script
 ---@field opened_on_full_disk? file* until its first check, which misses it if it is closed by then
----@field was_blocked table<file*, true> those that have failed or waited since the last commit
+---@field was_blocked table<file*, true> from a wait or a failed `on_batch` until the commit
 ---@field waits table<file*, sediment.job.file_wait> of the buffers that wait for disk space
 ---@field appends table<file*, boolean> it has the mode "a" or "a+"
 ---@field backups table<file*, userdata> of their buffers; core.poll_streams updates them too
