@@ -81,7 +81,7 @@ end
 -- Makes an edit of only a module visible to release 0.7.0, which may take the job over.
 --
 -- 0.7.0 compares `stored_digest` with the present text's digest, and after such an edit both are T.
--- Storing T+M in its place makes them differ.
+-- So this saves the last build's own T+M, which becomes its `stored_digest`.
 local function show_edit_to_old_release(view)
   if not is_edited(view) then return end
   local build = view.last_build --[[@as sediment.view.build]]

@@ -1,5 +1,7 @@
 -- Counts what a build of a view does, reports that at its end, and warns of likely mistakes. The
--- memo saves the summary as JSON, so it survives a restart. No view depends on it.
+-- memo saves the summary as JSON, so it survives a restart. No view's rows depend on it. Its counts
+-- do show whether a view is empty only through failures, which decides its readiness and the exit
+-- status of `sediment run`.
 local check = require "sediment.base.check"
 local memo = require "sediment.job.view.memo"
 
