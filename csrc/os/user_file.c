@@ -100,7 +100,8 @@ bool sdm_user_file_has_path(int fd, const char *path) {
 
 bool sdm_user_file_is_deleted(int fd) {
   struct stat opened;
-  return fstat(fd, &opened) == 0 && S_ISREG(opened.st_mode) && opened.st_nlink == 0;
+  if (fstat(fd, &opened) != 0) return errno == ENOENT; /* FUSE may forget a deleted file. */
+  return S_ISREG(opened.st_mode) && opened.st_nlink == 0;
 }
 
 static int open_in_place(int fd, const char *path, int flags) {
@@ -118,31 +119,26 @@ static bool is_directory_on_device(const char *path, dev_t device) {
   return stat(dirname(copy), &directory) == 0 && directory.st_dev == device;
 }
 
-/* A move within the volume frees no space, and may be the script's own. */
-static bool is_renamed(int fd, const char *path) {
-  struct stat opened;
-  bool has_name = fstat(fd, &opened) == 0 && S_ISREG(opened.st_mode) && opened.st_nlink > 0;
-  return has_name && is_directory_on_device(path, opened.st_dev);
-}
-
-/* A FIFO is its reader's to create. If the file's volume was unmounted, a new file would lie
-** beneath the mount point, where the next mount hides it. */
-static bool may_create_again(int fd) {
-  struct stat opened;
-  /* FUSE and NFS may forget a deleted file. */
-  if (fstat(fd, &opened) != 0) return errno == ENOENT || errno == ESTALE;
-  bool may_be_unmounted = S_ISREG(opened.st_mode) && opened.st_nlink > 0;
-  return !S_ISFIFO(opened.st_mode) && !may_be_unmounted;
+static bool has_name(const struct stat *file) {
+  return S_ISREG(file->st_mode) && file->st_nlink > 0;
 }
 
 int sdm_user_file_reopen(int fd, const char *path, bool is_readable) {
-  int flags = fcntl(fd, F_GETFL);
+  int flags = fcntl(fd, F_GETFL), mode = is_readable ? O_RDWR : O_WRONLY;
   bool is_output = flags >= 0 && (!is_readable || (flags & O_APPEND));
-  if (!is_output || sdm_user_file_has_path(fd, path) || is_renamed(fd, path)) return 0;
-  int create = may_create_again(fd) ? O_CREAT : 0;
+  if (!is_output || sdm_user_file_has_path(fd, path)) return 0;
+  struct stat opened = {0};
+  /* FUSE and NFS may forget a deleted file. */
+  bool is_unreachable = fstat(fd, &opened) != 0 && errno != ENOENT && errno != ESTALE;
+  /* A move within the volume frees no space, and may be the script's own. */
+  if (has_name(&opened) && is_directory_on_device(path, opened.st_dev)) return 0;
+  /* If the file's volume was unmounted, a new file would lie beneath the mount point, where the
+  ** next mount hides it. A FIFO is its reader's to create. */
+  bool may_be_unmounted = is_unreachable || has_name(&opened);
+  if (may_be_unmounted || S_ISFIFO(opened.st_mode)) return open_in_place(fd, path, mode);
   /* The new file may need the space of the deleted one. Until it exists, writes must fail. */
-  if (sdm_user_file_is_deleted(fd)) open_in_place(fd, "/dev/full", O_WRONLY);
-  return open_in_place(fd, path, (is_readable ? O_RDWR : O_WRONLY) | create);
+  open_in_place(fd, "/dev/full", O_WRONLY);
+  return open_in_place(fd, path, mode | O_CREAT);
 }
 
 int sdm_user_directory_open(const char *path) {

@@ -165,13 +165,13 @@ static bool overwrites(FILE *stream, size_t size) {
   return buffer_end >= 0 && sdm_user_file_can_overwrite(fileno(stream), end);
 }
 
-/* Returns why the stream cannot take that many bytes yet, or 0. A readable file is not reopened
-** here, since its script may need the old contents. */
+/* Returns why the stream cannot take that many bytes yet, or 0. Two kinds of file are not reopened
+** here: the script may need the old contents of a readable one, and may itself have deleted one. */
 static int prepare_write(FILE *stream, const char *path, size_t size) {
   int fd = fileno(stream);
   int error = sdm_user_file_check_write(fd, size);
   if (!error || overwrites(stream, size)) return 0;
-  if (!path || __freadable(stream)) return error;
+  if (!path || __freadable(stream) || sdm_user_file_is_deleted(fd)) return error;
   int open_error = sdm_user_file_reopen(fd, path, false);
   if (!open_error) return sdm_user_file_check_write(fd, size);
   return error == EPIPE ? error : open_error; /* The reader of a FIFO may create it again. */

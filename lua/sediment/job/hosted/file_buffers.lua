@@ -9,8 +9,9 @@
 -- because the script may have given up the file, or may write that output again.
 --
 -- An operator may delete a file to make space. The open file would keep that space, or take output
--- that nobody can read. So if a file is deleted during a wait, or while `on_batch` fails to write,
--- the job opens its name again. The script keeps its handle, and the buffer.
+-- that nobody can read. So if a file is deleted between two steps of a wait, or of an `on_batch`
+-- that fails to write, the job opens its name again. The script keeps its handle, and the buffer.
+-- Any other deletion may be the script's own, so that file stays deleted, and holds up no job.
 local core = require "sediment.core"
 local file_failure = require "sediment.base.file_failure"
 
@@ -22,6 +23,8 @@ local WRITE_IGNORED = "a write to a file that the script opened has failed, and 
   "commits its record; assert each write, flush and close"
 local COMMAND_ENDED = "a command that the script writes to has ended, and the job commits " ..
   "records whose output it has not read; send them from on_batch"
+local DELETED = "a file that the script has open has been deleted, and the job commits records " ..
+  "whose output to it is lost; close a file before it is deleted"
 
 --- What the script has done after any failed write.
 ---@alias sediment.job.call_outcome
@@ -33,26 +36,20 @@ local COMMAND_ENDED = "a command that the script writes to has ended, and the jo
 
 -- ---- one file ----
 
--- The operator may delete any of the outputs. One that is deleted already is left out, because
--- that may be the script's own work.
-local function note_other_outputs(opened)
-  for file, is_writable in pairs(opened.is_writable) do
-    if is_writable and not core.is_stream_deleted(file) then opened.was_blocked[file] = true end
-  end
+-- The operator may delete any of the outputs, except one that is deleted already.
+local function note_output_blocked(opened, file)
+  local has_name = opened.is_writable[file] and not core.is_stream_deleted(file)
+  if has_name then opened.was_blocked[file] = true end
 end
 
 local function note_blocked(opened, file)
-  if not opened.is_writable[file] then return end
-  if not next(opened.was_blocked) then note_other_outputs(opened) end
-  opened.was_blocked[file] = true
+  if next(opened.was_blocked) then return note_output_blocked(opened, file) end
+  for output in pairs(opened.is_writable) do note_output_blocked(opened, output) end
 end
 
 -- Whether the script has treated the failure as an error, so that earlier records must not be
--- committed without their output. The level of a file that is not tracked is unknown, which is no
--- reason to stop a job with dead letters.
-local function forbids_loss(outcome, old_level)
-  return outcome == "raised" or (outcome == "dead letter" and old_level ~= nil)
-end
+-- committed without their output.
+local function is_error(outcome) return outcome == "raised" or outcome == "dead letter" end
 
 local function check_file(opened, file, outcome)
   local has_failed, level, buffer_mode = core.take_stream_error(file)
@@ -71,7 +68,9 @@ local function check_file(opened, file, outcome)
   local is_restored = may_restore and opened:restore_buffer(file)
   opened:back_up(file)
   if buffer_mode == "no" or (is_restored and outcome == "unseen") then return end
-  if not forbids_loss(outcome, old_level) then
+  -- The level of a file that is not tracked is unknown, which is no reason to stop the job.
+  local is_loss_unknown = outcome == "dead letter" and not old_level
+  if not is_error(outcome) or is_loss_unknown or core.is_stream_deleted(file) then
     opened.warning = WRITE_IGNORED
     return
   end
@@ -84,15 +83,17 @@ end
 -- A hook has closed a waiting file in vain, which drops its buffer.
 local function note_failed_close(opened, file, outcome)
   opened.waits[file] = nil
-  if forbids_loss(outcome, "filled") then return opened:note_failure(CLOSED_IN_VAIN) end
+  if is_error(outcome) then return opened:note_failure(CLOSED_IN_VAIN) end
   opened.warning = WRITE_IGNORED
 end
 
--- Neither a wait nor a new run can help then. The buffer stays, so that the script's own call
--- reports the failure.
-local function has_command_ended(opened, file)
+-- Returns a warning if nobody can read the file's output, so that a wait would save nothing. The
+-- buffer then stays, so that the script's own call reports the failure.
+local function find_lack_of_reader(opened, file)
+  if opened.watched[file] then return nil end
+  if core.is_stream_deleted(file) then return DELETED end
   local is_pipe = opened.paths[file] == nil
-  return is_pipe and not opened.watched[file] and core.check_stream_space(file, nil, 1) ~= nil
+  return is_pipe and core.check_stream_space(file, nil, 1) and COMMAND_ENDED or nil
 end
 
 local function note_empty(opened, file)
@@ -103,8 +104,9 @@ end
 -- Returns why the file has not taken its buffer.
 local function try_flush_file(opened, file)
   local reason, is_lost = core.flush_stream(file, opened.paths[file])
-  if reason and has_command_ended(opened, file) then
-    opened.warning = COMMAND_ENDED
+  local warning = reason and find_lack_of_reader(opened, file)
+  if warning then
+    opened.warning = warning
     return nil
   end
   if is_lost then opened:note_failure(file_failure.of_write(reason)) end
@@ -115,7 +117,8 @@ end
 -- Returns why the file could not take its buffer, or the next line of a line buffer.
 local function find_lack_of_space(opened, file)
   local path = opened.paths[file]
-  return path and core.check_stream_space(file, path, 0)
+  local reason = path and core.check_stream_space(file, path, 0)
+  return reason and not core.is_stream_deleted(file) and reason or nil
 end
 
 -- Returns the reason, which is nil if the file need not wait.
@@ -186,10 +189,29 @@ function file_buffers.check(opened, outcome)
   end
 end
 
+local function has_deleted(files)
+  for file in pairs(files) do
+    if core.is_stream_deleted(file) then return true end
+  end
+  return false
+end
+
 --- Call it before each step.
 ---@param opened sediment.job.opened_files
 function file_buffers.reopen_deleted(opened)
+  -- A file that the script has dropped needs no replacement, and the collector closes it.
+  if has_deleted(opened.was_blocked) then collectgarbage() end
   for file in pairs(opened.was_blocked) do core.reopen_stream(file, opened.paths[file]) end
+end
+
+--- Call it after each step, in which the script may have deleted a file.
+---@param opened sediment.job.opened_files
+function file_buffers.forget_deleted(opened)
+  for file in pairs(opened.was_blocked) do
+    if core.is_stream_deleted(file) then
+      opened.was_blocked[file], opened.warning = nil, DELETED
+    end
+  end
 end
 
 --- Call it after the script has raised the error of a write. It may have closed a file in vain.

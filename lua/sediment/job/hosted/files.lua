@@ -53,6 +53,8 @@ function Files:begin_step()
   file_buffers.reopen_deleted(opened)
 end
 
+function Files:end_step() file_buffers.forget_deleted(self.opened) end
+
 --- Call it between two records. Returns false if the job must wait for disk space, or has lost
 --- output, so that further records would only be repeated.
 ---@return boolean
