@@ -117,6 +117,17 @@ describe("a segment function", function()
     assert_unprotected()
   end)
 
+  for _, limit in ipairs { "retention_ms", "retention_bytes" } do
+    it("deletes them once the topic has a " .. limit .. ", since it is no kv then", function()
+      assert(assert(store:kv "t"):close())
+      assert(topic:alter { cleanup_policy = "delete", retention_ms = -1 })
+      set_script(DELETE)
+      assert_protected()
+      assert(topic:alter { [limit] = 1000000000 })
+      assert_unprotected()
+    end)
+  end
+
   it("deletes them after store:table, or store:kv in a read-only store", function()
     assert(store:table "t")
     assert.equal("1", assert(support.open(path, { readonly = true }):kv "t"):get "a")

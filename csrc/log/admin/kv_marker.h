@@ -1,5 +1,6 @@
 /* The marker file of a kv, in the directory of its partition 0. While it exists, a policy script
-** may delete no segment in any partition of the topic. It is deleted together with the topic. */
+** may delete no segment in any partition of the topic, unless the topic's own retention does. It is
+** deleted together with the topic. */
 #ifndef SDM_LOG_ADMIN_KV_MARKER_H
 #define SDM_LOG_ADMIN_KV_MARKER_H
 
