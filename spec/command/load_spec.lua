@@ -160,6 +160,20 @@ describe("sediment load", function()
     assert.matches("3 changed", loads(csv(1, 3)))
   end)
 
+  it("refuses to store a field that is false as text", function()
+    local text = "id,paid\nk1,\nk2,true\nk3,false\n"
+    loads(text, "--booleans=paid")
+    refuses("the field 'paid'.*%-%-booleans.*%-%-drop%-fields", text)
+    refuses("the field 'paid'", "id,paid,n\nk3,no,1\n", "--numbers=n", "--keep-missing")
+    assert.matches("3 changed", loads(text, "--drop-fields"))
+    assert.matches("3 changed", loads(text, "--booleans=paid"))
+  end)
+
+  it("accepts JSON in which a field that was false is text", function()
+    loads('{"id":"k1","error":false}\n', "--format=json")
+    assert.matches("1 changed", loads('{"id":"k1","error":"late"}\n', "--format=json"))
+  end)
+
   it("accepts a field that only a late row of the file has", function()
     loads(csv(1, 2))
     assert.matches("2 changed", loads('{"id":"k1"}\n{"id":"k2","n":null}\n', "--format=json"))

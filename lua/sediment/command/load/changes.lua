@@ -1,5 +1,6 @@
 -- What a load has to write: the differences between its rows and a table.
 local Spool = require "sediment.command.store.spool"
+local dropped_booleans = require "sediment.command.load.dropped_booleans"
 local errors = require "sediment.base.errors"
 
 local must = errors.must
@@ -11,6 +12,7 @@ local must = errors.must
 ---@field deleted integer
 ---@field stored integer the table's rows; 0 with --keep-missing, which does not count them
 ---@field example? string a key that is deleted
+---@field dropped_boolean? string a field that changes from false to text
 ---@field private puts sediment.spool
 ---@field private deletions sediment.spool
 local Changes = {}
@@ -33,6 +35,7 @@ function Changes:find_puts(rows, state, advance)
         self.puts:add(key, value)
       elseif present ~= value or deadline then -- A row has no deadline.
         self.changed = self.changed + 1
+        self.dropped_boolean = self.dropped_boolean or dropped_booleans.find(present, value)
         self.puts:add(key, value)
       else
         self.unchanged = self.unchanged + 1
