@@ -29,10 +29,9 @@ end
 ---@param id string
 function strays.remove_deleted_row(view, id)
   if view.from:read(id) then return end
-  -- A row that a user has deleted must lose its results even after a faulty edit. This call does
-  -- nothing if there is no edit, or if the edit itself may have removed the row.
+  -- If a user has deleted the row, its results go now, even during a faulty edit.
   rows.apply_missed_deletion(view, id)
-  -- The visit then removes any results that are left, unless the edit protects them (invariant 3).
+  -- In any other case the visit decides. It keeps the results that an edit protects (invariant 3).
   rows.visit_in_pass(view, id)
 end
 
