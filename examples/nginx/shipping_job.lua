@@ -3,8 +3,8 @@ local HOST, PORT, PATH = "127.0.0.1", 8686, "/logs"
 local TIMEOUT_MS = 5000 -- A reload waits for the call that is in progress.
 local REJECTS_FOR_GOOD = { [400] = true, [422] = true }
 local REJECTED = { retention_ms = "30d", retention_bytes = "10GiB", segment_bytes = "64MiB" }
-local HEAD = "POST %s HTTP/1.0\r\nHost: %s\r\nContent-Type: application/x-ndjson\r\n" ..
-  "Content-Length: %d\r\n\r\n"
+local HEAD = "POST %s HTTP/1.1\r\nHost: %s\r\nContent-Type: application/x-ndjson\r\n" ..
+  "Content-Length: %d\r\nConnection: close\r\n\r\n"
 
 -- Returns the response's status, and its first line. Any other failure raises an error.
 local function post(body)
