@@ -98,10 +98,12 @@ bool sdm_user_file_has_path(int fd, const char *path) {
          named.st_ino == opened.st_ino;
 }
 
-bool sdm_user_file_is_deleted(int fd) {
-  struct stat opened;
-  if (fstat(fd, &opened) != 0) return errno == ENOENT; /* FUSE may forget a deleted file. */
-  return S_ISREG(opened.st_mode) && opened.st_nlink == 0;
+bool sdm_user_file_is_deleted(int fd, const char *path) {
+  struct stat info;
+  if (fstat(fd, &info) == 0) return S_ISREG(info.st_mode) && info.st_nlink == 0;
+  /* FUSE and NFS may forget a deleted file. If the path exists, only the handle is stale. */
+  bool is_forgotten = errno == ENOENT || errno == ESTALE;
+  return is_forgotten && stat(path, &info) != 0 && errno == ENOENT;
 }
 
 static int open_in_place(int fd, const char *path, int flags) {
@@ -127,9 +129,10 @@ int sdm_user_file_reopen(int fd, const char *path, bool is_readable) {
   int flags = fcntl(fd, F_GETFL), mode = is_readable ? O_RDWR : O_WRONLY;
   bool is_output = flags >= 0 && (!is_readable || (flags & O_APPEND));
   if (!is_output || sdm_user_file_has_path(fd, path)) return 0;
+  bool is_deleted = sdm_user_file_is_deleted(fd, path);
+  if (is_deleted && is_readable) return 0; /* Its script may need the contents. */
   struct stat opened = {0};
-  /* FUSE and NFS may forget a deleted file. */
-  bool is_unreachable = fstat(fd, &opened) != 0 && errno != ENOENT && errno != ESTALE;
+  bool is_unreachable = !is_deleted && fstat(fd, &opened) != 0;
   /* A move within the volume frees no space, and may be the script's own. */
   if (has_name(&opened) && is_directory_on_device(path, opened.st_dev)) return 0;
   /* If the file's volume was unmounted, a new file would lie beneath the mount point, where the

@@ -31,10 +31,10 @@ int64_t sdm_user_file_position(int fd);
 
 bool sdm_user_file_has_path(int fd, const char *path);
 
-bool sdm_user_file_is_deleted(int fd);
+bool sdm_user_file_is_deleted(int fd, const char *path);
 
-/* If a file that is write-only or appends was deleted, or has lost its volume, this opens the path
-** in its place, for appending. Returns why that has failed, or 0. A deleted file is freed either
+/* Opens the path for appending, in place of a write-only file that was deleted, or of an output
+** that has lost its volume. Returns why that has failed, or 0. The deleted file is freed either
 ** way. */
 int sdm_user_file_reopen(int fd, const char *path, bool is_readable);
 

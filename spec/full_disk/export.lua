@@ -1,4 +1,4 @@
--- Fills the file system at DIRECTORY with a job's export, moves that away, and checks both parts.
+-- Fills the file system at DIRECTORY with a job's export, makes space, and checks the export.
 --     export.lua SCRIPT MODE REMEDY DIRECTORY
 local disk = require "disk"
 local sediment = require "sediment"
@@ -23,37 +23,42 @@ local SCRIPTS = {
     end]],
     top_level = [[local twin = io.open(PATH .. ".twin", MODE)
       os.execute("echo > " .. PATH .. ".padding")]] },
-  -- The space of the idle file is needed too. The scratch file must keep its contents.
-  others = { fields = WRITE .. [[, on_done = function()
-      assert(idle:write "again")
+  -- The scratch file must keep its contents.
+  scratch = { fields = WRITE .. [[, on_done = function()
       assert(scratch:seek "set" and scratch:read "*a" == "kept", "the scratch file is empty")
     end]],
-    top_level = [[local idle, scratch = io.open(PATH .. ".idle", "a"), io.open(PATH .. "~", "a+")
-      idle:setvbuf "no"
-      assert(idle:write(("."):rep(150000)) and scratch:write "kept" and scratch:flush())
+    top_level = [[local scratch = io.open(PATH .. "~", "a+")
+      assert(scratch:write "kept" and scratch:flush())
       os.remove(PATH .. "~")]] },
 }
 
--- Each follows the move of the export.
+local function move_export()
+  assert(disk.run(("mv '%s' '%s/moved'"):format(path, beside)) == 0)
+end
+
+local function remove_filler() assert(os.remove(root .. "/filler")) end
+
 local REMEDIES = {
-  file = function() end,
+  file = move_export,
+  space = remove_filler,
   directory = function(job)
+    move_export()
     assert(os.remove(directory))
     repeat assert(job:run(5)) until job:stats().error:find "No such file"
     assert(disk.run(("mkdir '%s'"):format(directory)) == 0)
   end,
-  idle = function()
-    assert(os.remove(path .. ".idle"))
-    assert(disk.run(("truncate -s -150K '%s/filler'"):format(root)) == 0)
-  end,
   back = function()
-    assert(os.remove(root .. "/filler"))
+    move_export()
+    remove_filler()
     assert(disk.run(("cp '%s/moved' '%s' && : > '%s/moved'"):format(beside, path, beside)) == 0)
   end,
-  all = function() assert(os.remove(root .. "/filler")) end,
+  all = function()
+    move_export()
+    remove_filler()
+  end,
 }
 
-assert(disk.run(("mkdir '%s'"):format(beside)) == 0)
+assert(disk.run(("mkdir '%s' && : > '%s/moved'"):format(beside, beside)) == 0)
 local store = assert(sediment.open(beside .. "/s", { background = false }))
 local input = assert(store:topic("in", {}))
 for i = 1, COUNT do assert(input:append(nil, ("%079d"):format(i))) end
@@ -73,7 +78,6 @@ disk.write(beside .. "/job.lua", ([[local DIRECTORY, PATH, MODE = %q, %q, %q
 local job = assert(store:job(beside .. "/job.lua"))
 repeat assert(job:run(1)) until job:stats().state == "retrying"
 assert(job:run(300))
-assert(disk.run(("mv '%s' '%s/moved'"):format(path, beside)) == 0)
 REMEDIES[remedy](job)
 assert(job:wait(60000))
 assert(job:close())

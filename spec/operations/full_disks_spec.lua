@@ -31,9 +31,9 @@ local BACKLOGS = rawget(_G, "jit") and {
 
 -- Arguments of spec/full_disk/export.lua.
 local EXPORTS = {
-  "records a file", "records a+ file", "records a directory", "records a all", "records a+ all",
-  "records w all", "batches a file", "batches a+ all", "others a idle", "twins w all",
-  "commands a back", "commands w back",
+  "records a file", "records a directory", "records a all", "records a+ space", "records w all",
+  "batches a file", "batches a+ space", "scratch a file", "twins w space", "commands a back",
+  "commands w back",
 }
 
 local function run(fs, command)

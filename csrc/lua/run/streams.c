@@ -171,7 +171,7 @@ static int prepare_write(FILE *stream, const char *path, size_t size) {
   int fd = fileno(stream);
   int error = sdm_user_file_check_write(fd, size);
   if (!error || overwrites(stream, size)) return 0;
-  if (!path || __freadable(stream) || sdm_user_file_is_deleted(fd)) return error;
+  if (!path || __freadable(stream) || sdm_user_file_is_deleted(fd, path)) return error;
   int open_error = sdm_user_file_reopen(fd, path, false);
   if (!open_error) return sdm_user_file_check_write(fd, size);
   return error == EPIPE ? error : open_error; /* The reader of a FIFO may create it again. */
@@ -235,10 +235,11 @@ static int reopen_stream(lua_State *L) {
   return 0;
 }
 
-/* core.is_stream_deleted(file) -> boolean */
+/* core.is_stream_deleted(file, path or nil) -> boolean */
 static int is_stream_deleted(lua_State *L) {
+  const char *path = luaL_optstring(L, 2, NULL);
   FILE *stream = open_stream(L, 1);
-  lua_pushboolean(L, stream && sdm_user_file_is_deleted(fileno(stream)));
+  lua_pushboolean(L, stream && path && sdm_user_file_is_deleted(fileno(stream), path));
   return 1;
 }
 

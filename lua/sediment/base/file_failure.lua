@@ -2,9 +2,11 @@
 local file_failure = {}
 
 ---@param reason any
+---@param path? string
 ---@return string
-function file_failure.of_write(reason)
-  return "cannot write to a file that the script opened: " .. tostring(reason)
+function file_failure.of_write(reason, path)
+  local message = "cannot write to a file that the script opened: " .. tostring(reason)
+  return path and ("%s (%s)"):format(message, path) or message
 end
 
 file_failure.EARLIER_WRITE = file_failure.of_write "an earlier write has failed"

@@ -98,31 +98,68 @@ describe("a script file of store:job whose output is deleted", function()
     assert.same({ "123", false }, { exported(), exists ".old" })
   end)
 
-  it("continues with dead letters if a write to a file that it has removed fails", function()
-    local top_level = "local out = io.open(PATH, 'w') os.remove(PATH) out:seek('set', 2^26 - 100)"
-    local fields = [[dead_letter = "dead", on_record = function(r)
-      assert(out:write(r.value:rep(r.offset == 1 and 9000 or 1)))
-    end]]
-    disk.write(path .. ".lua", ([[local job = assert(assert(require("sediment").open %q):job %q)
-      print(job:wait(60000), job:stats().dead_letters)
-      io.flush()]]):format(fixture.path, write(top_level, fields)))
-    local command = "env --ignore-signal=XFSZ prlimit --fsize=%d %s '%s.lua' 2> /dev/null; true"
-    assert.equal("true\t1\n", scripts.shell(command:format(64 * 1024 * 1024, disk.lua(), path)))
-  end)
+  -- The second record overflows the buffer. If that were restored, the third would too.
+  for _, mode in ipairs { "w", "a" } do
+    it("has one dead letter if a removed file of the mode " .. mode .. " is full", function()
+      local top_level = ([[local full = io.open(PATH, "w")
+        full:seek("set", 2^26 - 1) full:write "." full:close()
+        local out = io.open(PATH, %q) out:seek("set", 2^26) os.remove(PATH)]]):format(mode)
+      local fields = [[dead_letter = "dead", on_record = function(r)
+        assert(out:write(r.value:rep(3000)))
+      end]]
+      disk.write(path .. ".lua", ([[local job = assert(assert(require("sediment").open %q):job %q)
+        print(job:wait(60000), job:stats().dead_letters)
+        io.flush()]]):format(fixture.path, write(top_level, fields)))
+      local command = "env --ignore-signal=XFSZ prlimit --fsize=%d %s '%s.lua' 2> /dev/null; true"
+      local output = scripts.shell(command:format(64 * 1024 * 1024, disk.lua(), path))
+      assert.equal("true\t1\n", output)
+    end)
+  end
 
-  it("does not get back a complete file that it has dropped without closing it", function()
-    local fields = [[on_record = function(r)
-      local out = io.open(PATH .. r.offset, "w")
+  -- Deletes a file without waiting output, during the wait for another.
+  local function delete_other_in_wait()
+    local top_level = "local out = io.open(PATH, 'a') OUT.other = io.open(PATH .. '.other', 'a')"
+    local export = [[on_record = function(r)
       out:write(r.value)
-      if r.offset == 0 then out:flush() OUT.first = out end
-      if r.offset == 1 then OUT.fill_disk() end
+      if r.offset == 0 then OUT.fill_disk() end
     end]]
-    local job = start(write("", fields))
+    local job = start(write(top_level, export))
     await_retry(job)
-    rawget(_G, "OUT").first = nil
-    assert(os.remove(path .. "0"))
+    assert(os.remove(path .. ".other"))
+    return job
+  end
+
+  it("does not get back a complete file that it still has open", function()
+    local job = delete_other_in_wait()
     free_disk()
     assert(job:wait(60000))
-    assert.same({ false, true }, { exists "0", exists "1" })
+    assert.same({ "123", false }, { exported(), exists ".other" })
+    assert.matches("has been deleted", job:stats().warnings[1])
+  end)
+
+  it("has a deleted file closed that it has dropped, since that may free the disk", function()
+    local job = delete_other_in_wait()
+    local seen = rawget(_G, "OUT")
+    local dropped = setmetatable({ seen.other }, { __mode = "v" })
+    collectgarbage "stop"
+    finally(function() collectgarbage "restart" end)
+    seen.other = nil
+    assert(job:run(500))
+    assert.is_nil(dropped[1])
+  end)
+
+  it("keeps the contents of a waiting file that it can read", function()
+    local export = [[on_record = function(r)
+      out:write(r.value)
+      if r.offset == 0 then out:flush() end
+      if r.offset == 1 then OUT.fill_disk() end
+    end]]
+    local job = start(write("local out = io.open(PATH, 'a+') OUT.out = out", export))
+    await_retry(job)
+    assert(os.remove(path))
+    free_disk()
+    assert(job:wait(60000))
+    local out = rawget(_G, "OUT").out
+    assert.equal("123", out:seek "set" and out:read "*a")
   end)
 end)

@@ -124,6 +124,21 @@ describe("a script file of store:job", function()
     assert.equal(300, #exported())
   end)
 
+  -- Each step checks all listed files, and a large heap delays the collector.
+  it("has its closed files forgotten without a collection", function()
+    local reopening = [[on_record = function()
+      for _ = 1, 100 do assert(io.open(PATH, "a")):close() end
+    end]]
+    local path = write("", reopening)
+    collectgarbage "stop"
+    finally(function() collectgarbage "restart" end)
+    assert(start(path):wait())
+    local real_path = require("sediment.core").real_path(path)
+    local listed, count = require("sediment.job.hosted.opened_files").of(real_path).is_writable, 0
+    for _ in pairs(listed) do count = count + 1 end
+    assert.is_true(count > 0 and count < 50)
+  end)
+
   it("has a file checked that the collector has just closed", function()
     local core, file = require "sediment.core", assert(io.open(directory .. "out", "w"))
     file:write "x"

@@ -9,9 +9,9 @@
 -- because the script may have given up the file, or may write that output again.
 --
 -- An operator may delete a file to make space. The open file would keep that space, or take output
--- that nobody can read. So if a file is deleted between two steps of a wait, or of an `on_batch`
--- that fails to write, the job opens its name again. The script keeps its handle, and the buffer.
--- Any other deletion may be the script's own, so that file stays deleted, and holds up no job.
+-- that nobody can read. So if a file that has failed is deleted between two steps, the job opens
+-- its name again. The script keeps its handle, and the buffer. Any other file stays deleted, and
+-- holds up no job: it may be complete, or the script may have deleted it.
 local core = require "sediment.core"
 local file_failure = require "sediment.base.file_failure"
 
@@ -23,8 +23,8 @@ local WRITE_IGNORED = "a write to a file that the script opened has failed, and 
   "commits its record; assert each write, flush and close"
 local COMMAND_ENDED = "a command that the script writes to has ended, and the job commits " ..
   "records whose output it has not read; send them from on_batch"
-local DELETED = "a file that the script has open has been deleted, and the job commits records " ..
-  "whose output to it is lost; close a file before it is deleted"
+local DELETED = "a file that the script has open has been deleted, so its output may be lost; " ..
+  "close a file before it is deleted"
 
 --- What the script has done after any failed write.
 ---@alias sediment.job.call_outcome
@@ -36,15 +36,11 @@ local DELETED = "a file that the script has open has been deleted, and the job c
 
 -- ---- one file ----
 
--- The operator may delete any of the outputs, except one that is deleted already.
-local function note_output_blocked(opened, file)
-  local has_name = opened.is_writable[file] and not core.is_stream_deleted(file)
-  if has_name then opened.was_blocked[file] = true end
-end
+local function is_deleted(opened, file) return core.is_stream_deleted(file, opened.paths[file]) end
 
-local function note_blocked(opened, file)
-  if next(opened.was_blocked) then return note_output_blocked(opened, file) end
-  for output in pairs(opened.is_writable) do note_output_blocked(opened, output) end
+local function note_dropped(opened, file)
+  local has_name = opened.is_writable[file] and not is_deleted(opened, file)
+  if has_name then opened.has_dropped[file] = true end
 end
 
 -- Whether the script has treated the failure as an error, so that earlier records must not be
@@ -58,10 +54,14 @@ local function check_file(opened, file, outcome)
   if opened.opened_on_full_disk == file then opened.opened_on_full_disk = nil end
   if not has_failed then return opened:back_up(file) end
   if opened.watched[file] then
-    note_blocked(opened, file)
+    note_dropped(opened, file)
     return opened:note_failure(file_failure.EARLIER_WRITE)
   end
   if not opened.is_writable[file] then return end
+  if is_deleted(opened, file) then
+    opened.warning = DELETED
+    return opened:back_up(file)
+  end
 
   -- After its own failed call, the script may have moved in a file that does not append.
   local may_restore = outcome == "unseen" or (outcome ~= "continued" and opened.appends[file])
@@ -70,7 +70,7 @@ local function check_file(opened, file, outcome)
   if buffer_mode == "no" or (is_restored and outcome == "unseen") then return end
   -- The level of a file that is not tracked is unknown, which is no reason to stop the job.
   local is_loss_unknown = outcome == "dead letter" and not old_level
-  if not is_error(outcome) or is_loss_unknown or core.is_stream_deleted(file) then
+  if not is_error(outcome) or is_loss_unknown then
     opened.warning = WRITE_IGNORED
     return
   end
@@ -91,7 +91,7 @@ end
 -- buffer then stays, so that the script's own call reports the failure.
 local function find_lack_of_reader(opened, file)
   if opened.watched[file] then return nil end
-  if core.is_stream_deleted(file) then return DELETED end
+  if is_deleted(opened, file) then return DELETED end
   local is_pipe = opened.paths[file] == nil
   return is_pipe and core.check_stream_space(file, nil, 1) and COMMAND_ENDED or nil
 end
@@ -118,14 +118,13 @@ end
 local function find_lack_of_space(opened, file)
   local path = opened.paths[file]
   local reason = path and core.check_stream_space(file, path, 0)
-  return reason and not core.is_stream_deleted(file) and reason or nil
+  return reason and not is_deleted(opened, file) and reason or nil
 end
 
 -- Returns the reason, which is nil if the file need not wait.
 local function update_wait(opened, file, reason)
   if not reason then return opened:end_wait(file) end
   opened:begin_wait(file)
-  note_blocked(opened, file)
   return reason
 end
 
@@ -144,7 +143,7 @@ local function flush_file_or_drop(opened, file)
   local reason = try_flush_file(opened, file)
   if not reason then return opened:end_wait(file) end
   drop_buffer(opened, file)
-  note_blocked(opened, file)
+  note_dropped(opened, file)
   opened:note_failure(file_failure.of_write(reason))
 end
 
@@ -154,7 +153,7 @@ local function make_room_in(opened, file, old_level)
   check_file(opened, file, "continued")
   local level = opened.tracked[file]
   if level == "half full" then return flush_file_or_wait(opened, file) end
-  local was_emptied = old_level == "empty" or opened.was_blocked[file]
+  local was_emptied = old_level == "empty" or opened.waits[file]
   local has_first_output = was_emptied and level == "filled"
   if not has_first_output then return nil end
   return update_wait(opened, file, find_lack_of_space(opened, file))
@@ -189,9 +188,9 @@ function file_buffers.check(opened, outcome)
   end
 end
 
-local function has_deleted(files)
-  for file in pairs(files) do
-    if core.is_stream_deleted(file) then return true end
+local function has_deleted_output(opened)
+  for file, is_writable in pairs(opened.is_writable) do
+    if is_writable and is_deleted(opened, file) then return true end
   end
   return false
 end
@@ -199,19 +198,12 @@ end
 --- Call it before each step.
 ---@param opened sediment.job.opened_files
 function file_buffers.reopen_deleted(opened)
-  -- A file that the script has dropped needs no replacement, and the collector closes it.
-  if has_deleted(opened.was_blocked) then collectgarbage() end
-  for file in pairs(opened.was_blocked) do core.reopen_stream(file, opened.paths[file]) end
-end
-
---- Call it after each step, in which the script may have deleted a file.
----@param opened sediment.job.opened_files
-function file_buffers.forget_deleted(opened)
-  for file in pairs(opened.was_blocked) do
-    if core.is_stream_deleted(file) then
-      opened.was_blocked[file], opened.warning = nil, DELETED
-    end
-  end
+  if not (next(opened.waits) or next(opened.has_dropped)) then return end
+  -- A deleted file that the script no longer holds keeps its space until it is collected.
+  if has_deleted_output(opened) then collectgarbage() end
+  for file in pairs(opened.waits) do core.reopen_stream(file, opened.paths[file]) end
+  for file in pairs(opened.has_dropped) do core.reopen_stream(file, opened.paths[file]) end
+  if has_deleted_output(opened) then opened.warning = DELETED end
 end
 
 --- Call it after the script has raised the error of a write. It may have closed a file in vain.
@@ -229,13 +221,12 @@ end
 ---@return string?
 function file_buffers.try_flush(opened)
   file_buffers.check(opened, "continued")
-  local reason
+  local message
   for file, is_writable in pairs(opened.is_writable) do
-    if is_writable and io_type(file) == "file" then
-      reason = flush_file_or_wait(opened, file) or reason
-    end
+    local reason = is_writable and io_type(file) == "file" and flush_file_or_wait(opened, file)
+    if reason then message = file_failure.of_write(reason, opened.paths[file]) end
   end
-  return reason and file_failure.of_write(reason)
+  return message
 end
 
 --- Leaves every buffer empty, and notes a failure for the output that it could not write.

@@ -53,8 +53,6 @@ function Files:begin_step()
   file_buffers.reopen_deleted(opened)
 end
 
-function Files:end_step() file_buffers.forget_deleted(self.opened) end
-
 --- Call it between two records. Returns false if the job must wait for disk space, or has lost
 --- output, so that further records would only be repeated.
 ---@return boolean
@@ -109,7 +107,7 @@ function Files:flush(notify)
   opened.warning = nil
   if not self:has_failed() then
     if warning then warn(self, notify, warning) end
-    opened:forget_blocked()
+    opened:forget_dropped()
     return true
   end
   local failure = assert(opened.last_failure)
@@ -134,7 +132,7 @@ end
 ---@return true
 function Files:flush_logs(notify)
   local failure = self:forget_failures()
-  self.opened:forget_blocked()
+  self.opened:forget_dropped()
   if failure then warn(self, notify, failure .. VIEWS_CONTINUE) end
   return true
 end

@@ -9,6 +9,7 @@ local file_failure = require "sediment.base.file_failure"
 local io_type, jit = io.type, package.loaded.jit
 local ECHILD = 10
 local TRACKED_MAX = 16 -- Each tracked file is checked before each record.
+local SWEEP_MIN = 16
 
 ---@alias sediment.job.buffer_level "empty"|"filled"|"half full"
 
@@ -19,6 +20,7 @@ local TRACKED_MAX = 16 -- Each tracked file is checked before each record.
 ---@class sediment.job.opened_files
 ---@field is_writable table<file*, boolean> by each file
 ---@field paths table<file*, string> as the script has given them to io.open; a pipe has none
+---@field opens_until_sweep integer after that many more, the lists forget the closed files
 ---@field has_outputs? boolean the script has ever opened a file for writing, other than a pipe
 ---@field truncates? boolean it has opened an output that a new run might empty
 ---@field running table<sediment.job.files, true> the jobs that have a run
@@ -32,7 +34,7 @@ local TRACKED_MAX = 16 -- Each tracked file is checked before each record.
 ---@field tracked table<file*, sediment.job.buffer_level> as of the last check of each
 ---@field warning? string of output that the next commit lacks, because it is left to the script
 ---@field opened_on_full_disk? file* until its first check, which misses it if it is closed by then
----@field was_blocked table<file*, true> from a wait or a failed `on_batch` until the commit
+---@field has_dropped table<file*, true> it has lost output, which the job repeats before it commits
 ---@field waits table<file*, sediment.job.file_wait> of the buffers that wait for disk space
 ---@field appends table<file*, boolean> it has the mode "a" or "a+"
 ---@field backups table<file*, userdata> of their buffers; core.poll_streams updates them too
@@ -55,11 +57,12 @@ function OpenedFiles.of(path)
   by_script[path] = by_script[path] or setmetatable({
     is_writable = weak_set(),
     paths = weak_set(),
+    opens_until_sweep = SWEEP_MIN,
     running = weak_set(),
     failures = 0,
     chunks = weak_set(),
     tracked = weak_set(),
-    was_blocked = weak_set(),
+    has_dropped = weak_set(),
     waits = {},
     appends = weak_set(),
     backups = weak_set(),
@@ -75,8 +78,8 @@ function OpenedFiles:note_failure(message)
 end
 
 --- Call it when a job is about to commit.
-function OpenedFiles:forget_blocked()
-  if next(self.was_blocked) then self.was_blocked = weak_set() end
+function OpenedFiles:forget_dropped()
+  if next(self.has_dropped) then self.has_dropped = weak_set() end
 end
 
 -- ---- the compiler ----
@@ -194,6 +197,22 @@ local function track(self, file)
   self.has_outputs = true
 end
 
+-- Each step checks all listed files, and with a large heap the collector leaves closed ones listed
+-- for a long time. The interval grows with the open files, so each open has a constant cost.
+local function sweep_if_due(self)
+  self.opens_until_sweep = self.opens_until_sweep - 1
+  if self.opens_until_sweep > 0 then return end
+  local open_count = 0
+  for file in pairs(self.is_writable) do
+    if io_type(file) == "file" then
+      open_count = open_count + 1
+    else
+      self.is_writable[file], self.paths[file], self.appends[file] = nil, nil, nil
+    end
+  end
+  self.opens_until_sweep = math.max(SWEEP_MIN, open_count)
+end
+
 -- Outside `on_batch`, the job does not learn whether a `close` has failed.
 local function note_full_disk(self, file, path)
   if self.opened_on_full_disk or next(self.callers) or type(path) ~= "string" then return end
@@ -207,6 +226,7 @@ end
 ---@return any ...
 function OpenedFiles:add(path, mode, file, ...)
   if io_type(file) ~= "file" then return file, ... end
+  sweep_if_due(self)
   local is_writable = type(mode) == "string" and mode:find "[wa+]" ~= nil
   self.paths[file], self.is_writable[file] = path, is_writable
   self.appends[file] = is_writable and mode:find "^a" ~= nil
