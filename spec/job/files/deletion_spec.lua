@@ -145,6 +145,7 @@ describe("a script file of store:job whose output is deleted", function()
     finally(function() collectgarbage "restart" end)
     seen.other = nil
     assert(job:run(500))
+    free_disk()
     assert.is_nil(dropped[1])
   end)
 
