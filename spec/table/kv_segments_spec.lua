@@ -120,13 +120,26 @@ describe("a segment function", function()
   for _, limit in ipairs { "retention_ms", "retention_bytes" } do
     it("deletes them once the topic has a " .. limit .. ", since it is no kv then", function()
       assert(assert(store:kv "t"):close())
-      assert(topic:alter { cleanup_policy = "delete", retention_ms = -1 })
+      assert(topic:alter { cleanup_policy = "compact,delete", retention_ms = -1 })
       set_script(DELETE)
       assert_protected()
       assert(topic:alter { [limit] = 1000000000 })
       assert_unprotected()
     end)
   end
+
+  it("deletes them once the topic is no longer compacted", function()
+    assert(assert(store:kv "t"):close())
+    assert(topic:alter { cleanup_policy = "delete", retention_ms = -1 })
+    set_script(DELETE)
+    assert_unprotected()
+  end)
+
+  it("fails for a kv that is not compacted", function()
+    assert(topic:alter { cleanup_policy = "delete", retention_ms = -1 } and store:kv "t")
+    set_script(DELETE)
+    assert_protected()
+  end)
 
   it("deletes them after store:table, or store:kv in a read-only store", function()
     assert(store:table "t")

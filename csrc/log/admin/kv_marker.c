@@ -1,14 +1,25 @@
-/* Finds and creates the marker file of a kv. */
+/* Finds, creates and removes the marker file of a kv. */
 #include "log/admin/kv_marker.h"
 
 #include <stdio.h>
 
 #include "format/checkpoint.h"
 
+enum { PATH_SIZE = SDM_TOPIC_NAME_MAX + sizeof "-0/" SDM_KV_MARKER };
+
+static const char *marker_path(char path[PATH_SIZE], const char *topic) {
+  snprintf(path, PATH_SIZE, "%s-0/" SDM_KV_MARKER, topic);
+  return path;
+}
+
 int sdm_kv_marker_exists(const sdm_env *env, const char *topic) {
-  char name[SDM_TOPIC_NAME_MAX + sizeof "-0/" SDM_KV_MARKER];
-  snprintf(name, sizeof name, "%s-0/" SDM_KV_MARKER, topic);
-  return sdm_fs_has(env->fs, env->root, name);
+  char path[PATH_SIZE];
+  return sdm_fs_has(env->fs, env->root, marker_path(path, topic));
+}
+
+void sdm_kv_marker_remove(const sdm_env *env, const char *topic) {
+  char path[PATH_SIZE];
+  sdm_fs_unlink_in(env->fs, env->root, marker_path(path, topic));
 }
 
 int sdm_kv_marker_create(sdm_fs *fs, const char *dir) {

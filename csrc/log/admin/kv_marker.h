@@ -14,6 +14,9 @@ int sdm_kv_marker_exists(const sdm_env *env, const char *topic);
 /* It is durable once the directory is synced. */
 int sdm_kv_marker_create(sdm_fs *fs, const char *dir);
 
+/* A marker that outlives a failure or a crash only protects the topic, and its error names it. */
+void sdm_kv_marker_remove(const sdm_env *env, const char *topic);
+
 /* Call it when a script returns "delete" for a segment. SDM_POLICY: the log belongs to a kv. */
 int sdm_kv_marker_check_deletion(const sdm_log *l, const char *script, int64_t base_offset);
 
