@@ -160,18 +160,27 @@ describe("sediment load", function()
     assert.matches("3 changed", loads(csv(1, 3)))
   end)
 
-  it("refuses to store a field that is false as text", function()
+  it("refuses to store a field that is false as text or a number", function()
     local text = "id,paid\nk1,\nk2,true\nk3,false\n"
     loads(text, "--booleans=paid")
     refuses("the field 'paid'.*%-%-booleans.*%-%-drop%-fields", text)
     refuses("the field 'paid'", "id,paid,n\nk3,no,1\n", "--numbers=n", "--keep-missing")
+    refuses("the field 'paid' is false", "id,paid\nk1,\nk2,1\nk3,0\n", "--numbers=paid")
     assert.matches("3 changed", loads(text, "--drop-fields"))
     assert.matches("3 changed", loads(text, "--booleans=paid"))
+  end)
+
+  -- The other guard's advice would allow both changes.
+  it("names such a field before a missing one", function()
+    loads("id,paid,n\nk1,false,1\n", "--booleans=paid")
+    refuses("the field 'paid' is false", "id,paid,m\nk1,false,1\n")
   end)
 
   it("accepts JSON in which a field that was false is text", function()
     loads('{"id":"k1","error":false}\n', "--format=json")
     assert.matches("1 changed", loads('{"id":"k1","error":"late"}\n', "--format=json"))
+    loads('id,v\nk1,"{""error"":false}"\n', "--value=v", "--drop-fields")
+    assert.matches("1 changed", loads('id,v\nk1,"{""error"":1}"\n', "--value=v"))
   end)
 
   it("accepts a field that only a late row of the file has", function()

@@ -12,7 +12,7 @@ local must = errors.must
 ---@field deleted integer
 ---@field stored integer the table's rows; 0 with --keep-missing, which does not count them
 ---@field example? string a key that is deleted
----@field dropped_boolean? string a field that changes from false to text
+---@field dropped_boolean? string a field that changes from false to text or a number
 ---@field private puts sediment.spool
 ---@field private deletions sediment.spool
 local Changes = {}
