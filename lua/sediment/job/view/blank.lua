@@ -90,8 +90,8 @@ end
 
 -- ---- the end ----
 
---- Whether the memo must get its file before this phase can continue. The phase `rows` reads the
---- memo only once the totals no longer fit in memory. All other phases always read it.
+--- Whether the view must stop being blank, so that the job can read its memo. That is due before
+--- any phase but `rows`, and once the totals no longer fit in memory.
 ---@param view sediment.view
 ---@param phase string
 ---@return boolean
@@ -108,8 +108,8 @@ function blank.sort_memo(view)
   for _ = 1, SORT_STEPS_PER_SLICE do
     if memo_files.build_step(view.memo.kv.map, view.memo_sort) == "done" then
       blank.finish(view)
-      -- The rebuild continues only after the records that have waited, or the view could become
-      -- ready with outdated rows.
+      -- The job first reads the records that have waited. Otherwise the view could become ready
+      -- with outdated rows.
       view.awaited_ends = ends.of(view.job.run.source.topics)
       return
     end

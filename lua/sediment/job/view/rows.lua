@@ -94,9 +94,8 @@ function rows.change(view, change)
   store_last_call(view, ledger.PUBLISH_IN_COMMIT)
 end
 
---- Removes the results of a row that a user has deleted. The job can miss the record of that
---- deletion, because a start may skip records and a repair ignores some. Without an edit, the row's
---- visit removes the results anyway, so this does nothing.
+--- After an edit, a visit keeps the results of a missing row. If a user has deleted that row, this
+--- removes them at once. It is needed because a start or a repair can skip the deletion's record.
 ---@param view sediment.view
 ---@param id string
 function rows.apply_missed_deletion(view, id)

@@ -31,7 +31,7 @@ function strays.remove_deleted_row(view, id)
   if view.from:read(id) then return end
   -- If a user has deleted the row, its results go now, even during a faulty edit.
   rows.apply_missed_deletion(view, id)
-  -- In any other case the visit decides. It keeps the results that an edit protects (invariant 3).
+  -- The visit removes any results that are left, unless an edit protects them (invariant 3).
   rows.visit_in_pass(view, id)
 end
 

@@ -44,7 +44,7 @@ local VALUE_BYTES_MAX = 12 * 1024 * 1024
 --- the last commit. Causes are noted only during a rebuild
 ---@field failure_count integer how many of its rows and groups fail
 ---@field blamed_count integer how many of those failures are blamed on the edit
----@field extensions sediment.view.extensions whether the memo is marked as having extensions
+---@field extensions sediment.view.extensions the memo's mark: "none", "left over" or "used"
 ---@field has_used_extension boolean the function has used one in this run
 ---@field summary sediment.view.summary the counts of its last build
 ---@field is_ready boolean what `table:ready()` returns
@@ -66,7 +66,7 @@ local VALUE_BYTES_MAX = 12 * 1024 * 1024
 --- written by changes, not by the visits of the present rebuild
 ---@field is_blank boolean see blank.lua
 ---@field has_large_totals boolean its totals take too much memory for it to stay blank
----@field memo_sort? table the goal of blank.sort_memo
+---@field memo_sort? table the state that blank.sort_memo keeps between slices
 ---
 --- What edit.lua has found:
 ---@field last_build? sediment.view.build nil if the view has never been complete
