@@ -14,8 +14,8 @@ local memo_files = require "sediment.job.view.memo_files"
 
 local blank = {}
 
---- Whether a blank view is *being filled*: its phase `rows` has begun, or has ended. A blank view
---- that still waits for its turn is not being filled, nor is a view that is no longer blank.
+--- Whether a blank view is *being filled*. That lasts from the start of its phase `rows` until the
+--- sort of its memo, which follows that phase, has ended.
 ---@param view sediment.view
 ---@return boolean
 function blank.is_filling(view)

@@ -44,8 +44,8 @@ local VALUE_BYTES_MAX = 12 * 1024 * 1024
 --- the last commit. Causes are noted only during a rebuild
 ---@field failure_count integer how many of its rows and groups fail
 ---@field blamed_count integer how many of those failures are blamed on the edit
----@field extensions sediment.view.extensions the memo's mark: "none", "left over" or "used"
----@field has_used_extension boolean the function has used one in this run
+---@field extensions sediment.view.extensions see extensions.lua
+---@field has_used_extension boolean in this run, the function has used a feature that 0.7.0 lacks
 ---@field summary sediment.view.summary the counts of its last build
 ---@field is_ready boolean what `table:ready()` returns
 ---@field has_idle_change boolean the view may be empty on purpose (readiness.lua). It is set when
