@@ -19,7 +19,8 @@ local blank = {}
 ---@param view sediment.view
 ---@return boolean
 function blank.is_filling(view)
-  -- A view stops being blank before its second phase begins, so a begun phase is `rows`.
+  -- A blank view runs only the phase `rows`. `has_begun_phase` is true during that phase, and
+  -- `has_visited_rows` during the sort that follows.
   local is_in_rows_phase = view.has_begun_phase
   local is_past_rows_phase = view.has_visited_rows
   return view.is_blank and (is_in_rows_phase or is_past_rows_phase)
