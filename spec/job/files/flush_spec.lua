@@ -126,17 +126,22 @@ describe("a script file of store:job", function()
 
   -- Each step checks all listed files, and a large heap delays the collector.
   it("has its closed files forgotten without a collection", function()
-    local reopening = [[on_record = function()
-      for _ = 1, 100 do assert(io.open(PATH, "a")):close() end
-    end]]
-    local path = write("", reopening)
+    for n = 4, 200 do assert(fixture.input:append(nil, tostring(n))) end
+    local path = write("local out = io.open(PATH, 'a')", [[on_record = function(r)
+      out:close()
+      out = io.open(PATH, "a")
+      out:write(r.value)
+    end]])
     collectgarbage "stop"
     finally(function() collectgarbage "restart" end)
     assert(start(path):wait())
     local real_path = require("sediment.core").real_path(path)
-    local listed, count = require("sediment.job.hosted.opened_files").of(real_path).is_writable, 0
-    for _ in pairs(listed) do count = count + 1 end
-    assert.is_true(count > 0 and count < 50)
+    local opened = require("sediment.job.hosted.opened_files").of(real_path)
+    for _, list in ipairs { "is_writable", "backups" } do
+      local count = 0
+      for _ in pairs(opened[list]) do count = count + 1 end
+      assert.is_true(count > 0 and count < 50, list)
+    end
   end)
 
   it("has a file checked that the collector has just closed", function()

@@ -252,6 +252,22 @@ describe("a script file of store:job whose output is full", function()
     end)
   end
 
+  it("keeps the output of a file that it has dropped, beside many open ones", function()
+    for n = 4, 200 do assert(input:append(nil, tostring(n))) end
+    fill_disk()
+    local top_level = "OUT = {} for i = 1, 20 do OUT[i] = io.open(PATH .. i, 'a') end"
+    local export = [[on_record = function(r)
+      if r.offset < 195 then return end
+      collectgarbage()
+      io.open(PATH, "a"):write(r.value, " ")
+    end]]
+    local job = start(write(top_level, export))
+    await_retry(job)
+    free_disk()
+    assert(job:wait(60000))
+    for n = 196, 200 do assert.matches(n .. " ", exported()) end
+  end)
+
   it("keeps its buffer while a FIFO has no reader", function()
     local fifo = directory .. "out"
     create_fifo()

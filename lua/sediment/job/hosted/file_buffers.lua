@@ -215,15 +215,25 @@ function file_buffers.check_closed(opened)
   end
 end
 
+-- The list keeps them from the collector, which would close a dropped one before it can wait.
+local function list_outputs(opened)
+  local outputs = {}
+  for file, is_writable in pairs(opened.is_writable) do
+    if is_writable then outputs[#outputs + 1] = file end
+  end
+  return outputs
+end
+
 --- Flushes the buffers one by one, since several may need the same free block. Returns a message if
 --- any is left, for which the job must wait.
 ---@param opened sediment.job.opened_files
 ---@return string?
 function file_buffers.try_flush(opened)
+  local outputs = list_outputs(opened)
   file_buffers.check(opened, "continued")
   local message
-  for file, is_writable in pairs(opened.is_writable) do
-    local reason = is_writable and io_type(file) == "file" and flush_file_or_wait(opened, file)
+  for _, file in ipairs(outputs) do
+    local reason = io_type(file) == "file" and flush_file_or_wait(opened, file)
     if reason then message = file_failure.of_write(reason, opened.paths[file]) end
   end
   return message

@@ -207,7 +207,8 @@ local function sweep_if_due(self)
     if io_type(file) == "file" then
       open_count = open_count + 1
     else
-      self.is_writable[file], self.paths[file], self.appends[file] = nil, nil, nil
+      self.is_writable[file], self.paths[file] = nil, nil
+      self.appends[file], self.backups[file] = nil, nil
     end
   end
   self.opens_until_sweep = math.max(SWEEP_MIN, open_count)
@@ -216,7 +217,10 @@ end
 -- Outside `on_batch`, the job does not learn whether a `close` has failed.
 local function note_full_disk(self, file, path)
   if self.opened_on_full_disk or next(self.callers) or type(path) ~= "string" then return end
-  if core.check_stream_space(file, path, 1) then self.opened_on_full_disk = file end
+  if not core.check_stream_space(file, path, 1) then return end
+  self.opened_on_full_disk = file
+  -- However many files are tracked, this one must begin its wait before the collector closes it.
+  self.tracked[file] = "empty"
 end
 
 --- Notes a file that the script has opened, and passes the results of opening it through.
