@@ -95,8 +95,8 @@ check_s3() {
 # Kafka wrote these 31 records, using all four codecs.
 check_command() {
     "$prefix/bin/sediment" --version
-    if [ "$(sh "$root/tools/find-codecs.sh" libs probe gzip snappy lz4 zstd | wc -w)" -ne 4 ] ||
-        [ -n "${CODECS+set}" ]; then
+    codecs=$(sh "$root/tools/find-codecs.sh" flags probe gzip snappy lz4 zstd)
+    if [ "$(echo "$codecs" | grep -o SDM_WITH_ | wc -l)" -ne 4 ] || [ -n "${CODECS+set}" ]; then
         echo 'notice: not all codecs are built, so compressed data is not checked'
         return
     fi

@@ -30,7 +30,9 @@ flags='' libs=''
 for codec in "$@"; do
     case $codec in
     gzip) look gzip zlib.h z inflate SDM_WITH_ZLIB ;;
-    snappy) look snappy snappy-c.h snappy snappy_uncompress SDM_WITH_SNAPPY && loads_snappy && flags="$flags -DSDM_LOAD_SNAPPY" ;;
+    snappy)
+        look snappy snappy-c.h snappy snappy_uncompress SDM_WITH_SNAPPY && loads_snappy &&
+            flags="$flags -DSDM_LOAD_SNAPPY" libs=${libs% -lsnappy} ;;
     lz4) look lz4 lz4frame.h lz4 LZ4F_decompress SDM_WITH_LZ4 ;;
     zstd) look zstd zstd.h zstd ZSTD_decompressStream SDM_WITH_ZSTD ;;
     *) echo "find-codecs: unknown codec '$codec' (gzip snappy lz4 zstd)" >&2; exit 2 ;;
