@@ -49,7 +49,7 @@ rockspec-check:
 
 # ---- other systems ----
 
-# Kafka's own code and a broker as the judges (spec/kafka/README.md); needs a JDK 17, Maven, Python, kcat and librdkafka.
+# Kafka's own code and a broker as the judges (spec/kafka/README.md); needs JDK 25, Maven, Python, kcat and librdkafka.
 N    ?= 300
 SEED ?= 1
 kafka:  ## test against Kafka's own code and real brokers (N=300 SEED=1 LUA=lua5.4)
@@ -61,7 +61,7 @@ kafka:  ## test against Kafka's own code and real brokers (N=300 SEED=1 LUA=lua5
 # The test oracles of sediment.serde.
 ORACLES := build/serde-venv
 $(ORACLES)/installed:
-	@python3 -m venv $(ORACLES) && $(ORACLES)/bin/pip -q install fastavro==1.14.0 protobuf==7.37.1
+	@python3 -m venv $(ORACLES) && $(ORACLES)/bin/pip -q install fastavro==1.16.0 protobuf==7.37.1
 	@touch $@
 
 .PHONY: decoders
