@@ -7,10 +7,10 @@ shift 2
 nodes=${ANALYZER_NODES:-10000}
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/sediment-lint
 inputs=$(${CC:-cc} -MM -MT '' "$@" "$file" | tr -d ':\\')
-key=$({ ls -lL "$(command -v clang-tidy)"; echo "$nodes" "$@"; cat "$config" "$file" $inputs; } |
+key=$({ ls -lL "$(command -v clang-tidy-22)"; echo "$nodes" "$@"; cat "$config" "$file" $inputs; } |
     sha256sum)
 passed=$cache/${key%% *}
 [ -n "$inputs" ] && [ -e "$passed" ] && exit 0
-clang-tidy --quiet --config-file="$config" "$file" -- "$@" \
+clang-tidy-22 --quiet --config-file="$config" "$file" -- "$@" \
     -Xclang -analyzer-config -Xclang max-nodes="$nodes" || exit 1
 { mkdir -p "$cache" && touch "$passed"; } 2> /dev/null || true

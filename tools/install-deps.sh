@@ -20,6 +20,8 @@ header() {                                # header NAME [PKG-CONFIG NAME...]: ca
     echo "#include <$name>" | cc -E $flags - > /dev/null 2>&1
 }
 
+has_c23() { ${CC:-cc} -std=gnu23 -E - < /dev/null > /dev/null 2>&1; }
+
 has_argparse() { "$1" -e 'require "argparse"' > /dev/null 2>&1; }
 
 has_module() { "${LUA54:-lua5.4}" -e "require '$1'" > /dev/null 2>&1; }
@@ -44,7 +46,7 @@ look() {
     if [ "$scope" = site ]; then look_for_venv; return; fi
     luajit='luajit libluajit-5.1-dev'
     if offered luajit2; then luajit='luajit2 libluajit2-5.1-dev'; fi
-    have cc || missing need 'gcc libc6-dev' 'a C compiler with the address, undefined-behaviour and thread sanitizers'
+    has_c23 || missing need 'gcc libc6-dev' 'GCC 16 or later, with its sanitizers'
     have make || missing need make 'the build'
     have ar || missing need binutils 'the build'
     have pkg-config || missing need pkg-config 'finds the headers of each Lua'
@@ -78,7 +80,7 @@ look() {
     have luacheck || missing need lua-check 'checks the Lua code'
     { has_argparse "${LUA54:-lua5.4}" && has_argparse "${LUAJIT:-luajit}"; } || missing need lua-argparse 'parses the arguments of the sediment command'
     have clang-format || missing wish clang-format 'checks the layout of the C code'
-    have clang-tidy || missing wish clang-tidy 'checks the C code'
+    have clang-tidy-22 || missing wish clang-tidy-22 'checks the C code'
     have luarocks || missing need luarocks 'checks the rockspec'
     if [ "$scope" = kafka ]; then rdkafka=need; else rdkafka=wish; fi
     header librdkafka/rdkafka.h rdkafka || missing "$rdkafka" librdkafka-dev 'stores on a Kafka cluster, and their tests'
@@ -113,7 +115,7 @@ look_for_full() {
     has_module cqueues || missing wish lua-cqueues 'an event loop'
     has_module socket || missing wish lua-socket 'sends the webhooks of docs/queues.md'
     has_postgres || missing wish postgresql 'the database of a recipe'
-    have javac || missing wish default-jdk-headless 'runs a Kafka broker (JDK 17 or later)'
+    have javac || missing wish default-jdk-headless 'runs a Kafka broker (JDK 25 or later)'
     have mvn || missing wish maven "fetches Kafka's jars"
     have python3 || missing need python3 "checks the broker's ports"
     look_for_venv
@@ -143,8 +145,6 @@ look_for_deb() {
 }
 
 look_for_emulation() {                    # look_for_emulation need|wish
-    have aarch64-linux-gnu-gcc ||
-        missing "$1" 'gcc-aarch64-linux-gnu libc6-dev-arm64-cross' 'the cross compiler for ARM'
     have qemu-aarch64 || missing "$1" qemu-user 'runs ARM programs'
 }
 
@@ -177,7 +177,7 @@ look_for_callgrind() {
 
 # Kafka's jars themselves come from Maven's repository (spec/kafka/referee).
 look_for_kafka() {
-    { have javac && have java; } || missing need default-jdk-headless "a JDK 17 or later, for Kafka's own code"
+    { have javac && have java; } || missing need default-jdk-headless "a JDK 25 or later, for Kafka's own code"
     have mvn || missing need maven "fetches Kafka's jars"
     have kcat || missing need kcat 'talks to a broker'
     have python3 || missing need python3 'runs the comparison'
@@ -191,12 +191,11 @@ look_for_databases() {
     has_module argparse || missing need lua-argparse 'parses the arguments of the sediment command'
 }
 
-# The runtime has packages by clang's version; clang itself recommends the one that fits.
 look_for_clang() {
-    have clang || missing need clang 'the compiler for libFuzzer'
-    version=$(clang -dumpversion 2> /dev/null || apt-cache depends clang 2> /dev/null | sed -n 's/.*Depends: clang-\([0-9]*\)$/\1/p')
-    if echo 'int LLVMFuzzerTestOneInput(void) { return 0; }' | clang -fsanitize=fuzzer,address -x c -o /dev/null - > /dev/null 2>&1; then return; fi
-    missing need "libclang-rt-${version%%.*}-dev" 'libFuzzer and the sanitizers of clang'
+    have clang-22 || missing need clang-22 'the compiler for libFuzzer'
+    echo 'int LLVMFuzzerTestOneInput(void) { return 0; }' |
+        clang-22 -fsanitize=fuzzer,address -x c -o /dev/null - > /dev/null 2>&1 ||
+        missing need libclang-rt-22-dev 'libFuzzer and the sanitizers of clang'
 }
 
 # policy-rc.d keeps nginx, HAProxy, Tarantool and Prometheus from being started by their installation.

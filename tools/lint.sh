@@ -27,8 +27,8 @@ check_width() {
 }
 
 clang_tidy() {
-    require clang-tidy
-    flags='-xc -std=gnu11 -D_GNU_SOURCE -Icsrc -Ispec -Ispec/c -Ispec/support'
+    require clang-tidy-22
+    flags='-xc -std=gnu23 -D_GNU_SOURCE -Icsrc -Ispec -Ispec/c -Ispec/support'
     flags="$flags $(cat build/codecs/flags 2> /dev/null)"
     for package in lua5.4 lua-5.4 lua54 rdkafka; do
         flags="$flags $(pkg-config --cflags $package 2> /dev/null)"

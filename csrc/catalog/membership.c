@@ -6,7 +6,7 @@
 #include "os/disk.h"
 #include "os/page_layout.h"
 
-static const char MAGIC[8] = SDM_STORE_PAGE_MAGIC;
+[[gnu::nonstring]] static const char MAGIC[8] = SDM_STORE_PAGE_MAGIC;
 
 enum { VERSION = SDM_STORE_PAGE_VERSION, CONTROL_BYTES = 4096 };
 _Static_assert(sizeof(sdm_store_control) <= CONTROL_BYTES / 2, "the table locks follow");

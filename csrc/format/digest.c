@@ -8,7 +8,7 @@
 #include "base/xxh.h"
 
 enum { MAGIC_SIZE = 8, VERSION = 1, HEAD = 40, ENTRY = 8, SUM = 8 };
-static const char MAGIC[MAGIC_SIZE] = "SDMDIGST";
+[[gnu::nonstring]] static const char MAGIC[MAGIC_SIZE] = "SDMDIGST";
 
 uint64_t sdm_digest_chain(uint64_t hash, int64_t base_offset, int32_t size) {
   uint8_t bytes[20];

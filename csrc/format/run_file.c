@@ -7,7 +7,7 @@
 #include "base/xxh.h"
 
 enum { VERSION = 1, INPUT = 28, SUM = 8 };
-static const uint8_t MAGIC[8] = "SDMRUNCP";
+[[gnu::nonstring]] static const uint8_t MAGIC[8] = "SDMRUNCP";
 
 int sdm_run_finish(sdm_buf *out) {
   uint8_t sum[SUM];

@@ -7,7 +7,7 @@
 #include "base/err.h"
 
 enum { MAGIC_SIZE = 8, VERSION = 2, ORIGIN = 0x80, WITH_DEADLINE = 0x81, FIXED = SDM_SNAPSHOT_FIXED, PLACE = 24 };
-static const char MAGIC[MAGIC_SIZE] = "SDMTABLE";
+[[gnu::nonstring]] static const char MAGIC[MAGIC_SIZE] = "SDMTABLE";
 static const int64_t EXACT = (int64_t)1 << 53;                     /* up to here a double has every whole number */
 
 /* ---- the head ---- */

@@ -8,7 +8,7 @@
 enum { MAGIC_SIZE = 8, VERSION = 1, BODY = 96, CHECKSUM = 96, USED = 104 };
 /* Earlier releases ignore the marks, and zero them when they write a slot. */
 enum { MARKS = 104, MARKS_CHECKSUM = 120, MARKS_END = 128 };
-static const char MAGIC[MAGIC_SIZE] = "SDMSTATE";
+[[gnu::nonstring]] static const char MAGIC[MAGIC_SIZE] = "SDMSTATE";
 
 void sdm_state_encode(const sdm_state_file *s, uint8_t slot[SDM_STATE_SLOT]) {
   memset(slot, 0, SDM_STATE_SLOT);

@@ -35,6 +35,7 @@ void sdm_cache_guard_reads(sdm_cache_guard *g, sdm_file *f, int64_t size) {
   if (fd < 0 || size <= 0 || size > UINT32_MAX || !extend(g, size, true)) return;
   void *map = mmap(NULL, (size_t)size, PROT_NONE, MAP_SHARED, fd, 0);
   if (map == MAP_FAILED) return;
+  /* NOLINTNEXTLINE(clang-analyzer-core.NonNullParamChecker): extend has allocated it */
   if (mincore(map, (size_t)size, g->cached.data) == 0 && memchr(g->cached.data, 0, g->cached.size))
     activate(g, fd);
   munmap(map, (size_t)size);

@@ -44,6 +44,6 @@ static inline const char *sdm_json_skip_space(const char *p) {
   return p;
 }
 
-bool sdm_is_utf8(const char *p, const char *end);
+bool sdm_is_utf8(const char *text, const char *text_end);
 
 #endif

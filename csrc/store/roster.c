@@ -11,7 +11,7 @@
 
 enum { AT_MAGIC = 0, AT_TOKEN = 8, AT_SIZE = 16, AT_HASH = 24, HEADER = 32, MOST = 64 << 20, NO_SLOT = -1, LOCK_BYTE = 0 };
 
-static const char MAGIC[8] = "SDMGROUP";
+[[gnu::nonstring]] static const char MAGIC[8] = "SDMGROUP";
 
 struct sdm_roster {
   sdm_store *store;                        /* a reference */

@@ -9,7 +9,7 @@
 #include "os/thread.h"
 #include "table/stamp.h"
 
-static const char MAGIC[8] = "SDMSHARE";
+[[gnu::nonstring]] static const char MAGIC[8] = "SDMSHARE";
 static const sdm_table_partition UNREAD = {.start = -1, .purge_floor = -1, .last_offset = -1};
 enum { VERSION = 3 };
 

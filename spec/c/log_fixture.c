@@ -56,7 +56,7 @@ void fixture_defaults(sdm_log_config *cfg) {
 
 /* What a store writes into its own control page, for those who only read. */
 static void write_root_page(fixture *f) {
-  struct { char magic[8]; uint32_t version, size; uint8_t boot_id[SDM_BOOT_ID]; uint64_t incarnation; } head = {SDM_STORE_PAGE_MAGIC, 1, 4096, {0}, f->env.incarnation};
+  struct { [[gnu::nonstring]] char magic[8]; uint32_t version, size; uint8_t boot_id[SDM_BOOT_ID]; uint64_t incarnation; } head = {SDM_STORE_PAGE_MAGIC, 1, 4096, {0}, f->env.incarnation};
   char path[512];
   sdm_file *file;
   memcpy(head.boot_id, f->env.boot_id, SDM_BOOT_ID);

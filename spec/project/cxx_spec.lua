@@ -73,8 +73,8 @@ describe("sediment.h in C++", function()
     assert.equal("161 from ecb\n", scripts.shell(command:format(scripts.quote(directory), CXX)))
   end)
 
-  it("compiles as C++20, which has more keywords", function()
-    local command = CXX .. " -std=c++20 -fsyntax-only -x c++ csrc/sediment.h 2>&1 || echo failed"
+  it("compiles as C++23, which has more keywords", function()
+    local command = CXX .. " -std=c++23 -fsyntax-only -x c++ csrc/sediment.h 2>&1 || echo failed"
     assert.equal("", scripts.shell(command))
   end)
 end)

@@ -6,6 +6,12 @@ set -eu
 cd "$(dirname "$0")/../.."
 root=$PWD out=$PWD/build/aarch64
 sysroot=$out/sysroot logs=$out/logs jobs=${JOBS:-$(nproc)}
+cross=$root/build/gcc-aarch64/bin/aarch64-conda-linux-gnu
+# This compiler does not search Debian's directories for each architecture by itself.
+libraries=$sysroot/usr/lib/aarch64-linux-gnu
+include_flags="--sysroot=$sysroot -isystem $sysroot/usr/include/aarch64-linux-gnu"
+link_flags="--sysroot=$sysroot -B$libraries"
+link_flags="$link_flags -Wl,-rpath-link,$libraries:$sysroot/lib/aarch64-linux-gnu"
 unset MAKEFLAGS MFLAGS MAKELEVEL LUA_PATH LUA_CPATH LUA_INIT SEDIMENT_LUA
 
 run_part() {                              # run_part 'NAME COMMAND'
@@ -16,8 +22,8 @@ run_part() {                              # run_part 'NAME COMMAND'
 }
 
 build() {
-    make -j"$jobs" V=$variant CC=aarch64-linux-gnu-gcc AR=aarch64-linux-gnu-ar CFLAGS="$flags" \
-        CPPFLAGS="--sysroot=$sysroot" LDFLAGS="--sysroot=$sysroot" \
+    make -j"$jobs" V=$variant CC="$cross-gcc" AR="$cross-ar" CFLAGS="$flags" \
+        CPPFLAGS="$include_flags" LDFLAGS="$link_flags" \
         CFLAGS_5.4="-I$sysroot/usr/include/lua5.4" CODEC_DIR=build/aarch64/codecs \
         HAS_KAFKA= HAS_S3= HAS_REGISTRY= "$@"
 }
@@ -38,9 +44,11 @@ copy_tree() {
 if [ "${1:-}" = --part ]; then run_part "$2"; exit; fi
 
 [ "$(uname -m)" = x86_64 ] || { echo 'make aarch64 is for x86-64; on ARM, run make test'; exit 1; }
-for tool in aarch64-linux-gnu-gcc qemu-aarch64 apt-get; do
+for tool in qemu-aarch64 apt-get; do
     command -v $tool > /dev/null || { echo "$tool is not installed"; exit 77; }
 done
+# Debian 12's cross compiler is too old for C23.
+sh tools/conda-forge.sh install gcc-aarch64 'gcc_impl_linux-aarch64>=15'
 sh tools/aarch64/sysroot.sh "$sysroot"
 # CI runs only the exchange, for which compiling costs much more than running.
 case ${1:-} in
@@ -48,7 +56,7 @@ exchange*) variant=aarch64/O1 flags=-O1 c_tests='' ;;
 *) variant=aarch64 flags='-O3 -g1' c_tests=c-tests ;;
 esac
 build $c_tests build/$variant/5.4/sediment/core.so
-aarch64-linux-gnu-gcc -o "$out/facilities" spec/aarch64/facilities.c
+"$cross-gcc" $include_flags $link_flags -o "$out/facilities" spec/aarch64/facilities.c
 copy_tree
 
 # This CPU has only ARMv8.0, as most edge machines do.
