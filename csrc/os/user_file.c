@@ -2,7 +2,6 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <libgen.h>
 #include <limits.h>
 #include <poll.h>
 #include <pwd.h>
@@ -114,11 +113,13 @@ static int open_in_place(int fd, const char *path, int flags) {
   return error;
 }
 
+/* In C23, the header of dirname conflicts with string.h in musl 1.2.3. */
 static bool is_directory_on_device(const char *path, dev_t device) {
-  char copy[PATH_MAX];
+  char parent[PATH_MAX];
   struct stat directory;
-  snprintf(copy, sizeof copy, "%s", path);
-  return stat(dirname(copy), &directory) == 0 && directory.st_dev == device;
+  const char *slash = strrchr(path, '/');
+  snprintf(parent, sizeof parent, "%.*s.", slash ? (int)(slash + 1 - path) : 0, path);
+  return stat(parent, &directory) == 0 && directory.st_dev == device;
 }
 
 static bool has_name(const struct stat *file) {
