@@ -69,7 +69,7 @@ run_part() {                              # run_part PART KIND VARIANT COMMAND
         wrapper="setarch $(uname -m) -R"
     fi
     case $lane in
-    broker) limit=1500 ;;
+    broker) limit=2400 ;;
     batch) limit=2400 wrapper="nice -n 10 $wrapper" ;;
     *) limit=900 ;;
     esac

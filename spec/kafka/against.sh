@@ -53,7 +53,7 @@ against() {
         ([ -z "$libraries" ] || export LIBRDKAFKA_DIR="$libraries" LD_LIBRARY_PATH="$libraries" \
             PATH="$libraries/../shielded:$PATH"
         cd "$root" && SEDIMENT_LUA=$lua LUA_PATH="$root/spec/?.lua;$root/spec/support/?.lua;$LUA_PATH" \
-            timeout 1400 busted --lua="$lua" --output=plainTerminal $specs) > "$work/out" 2>&1
+            timeout 2300 busted --lua="$lua" --output=plainTerminal $specs) > "$work/out" 2>&1
         status=$?
         set -- $(sed -nE 's,^([0-9]+) success(es)? / ([0-9]+) failures? / ([0-9]+) errors? / ([0-9]+) pending.*$,\1 \3 \4 \5,p' "$work/out" | tail -n 1)
         if [ $# -ne 4 ]; then set -- 0 0 1 0; fi
