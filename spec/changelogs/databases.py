@@ -51,7 +51,7 @@ class MariaDB(Database):
         return f"coalesce(HEX(CONVERT({expression} USING utf8mb4)), '-')"
 
     def connector(self):
-        return {"connector.class": "io.debezium.connector.mysql.MySqlConnector",
+        return {"connector.class": "io.debezium.connector.mariadb.MariaDbConnector",
                 "database.user": "root", "database.server.id": "2",
                 "schema.history.internal.kafka.topic": self.prefix + "-history",
                 "schema.history.internal.kafka.bootstrap.servers": f"127.0.0.1:{self.port - 3}"}
