@@ -14,9 +14,8 @@ export LUA_PATH="$here/../?.lua;$LUA_PATH" PATH="$checkout/bin:$PATH" SEDIMENT_L
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
-# Versions before format 4 do not report their format.
 writes=$(sediment --version --json | sed -n 's/.*"format_version":\([0-9]*\).*/\1/p')
-if [ "${writes:-$((version < 4 ? version : 3))}" != "$version" ]; then
+if [ "$writes" != "$version" ]; then
     echo "$checkout does not write format $version" >&2
     exit 1
 fi
@@ -41,44 +40,16 @@ generate() {                              # generate NAME WRITER ENDING
 
 for ending in closed killed; do
     generate "format-$version-$ending" write_store "$ending"
-    [ "$version" -lt 3 ] || generate "state-$version-$ending" write_state "$ending"
-    [ "$version" -lt 4 ] || generate "progress-$version-$ending" write_progress "$ending"
-    [ ! -d "$checkout/lua/sediment/queue" ] ||
-        generate "application-$version-$ending" write_application "$ending"
-    [ ! -e "$checkout/lua/sediment/job/declared.lua" ] ||
-        generate "declared-$version-$ending" write_declared "$ending"
+    generate "newcomer-$version-$ending" write_new_group "$ending"
+    for name in state progress application declared scripted ready shipping kinds; do
+        generate "$name-$version-$ending" "write_$name" "$ending"
+    done
 done
-[ "$version" -lt 3 ] || generate "tiered-$version" write_tiered closed
-[ "$version" -lt 4 ] || generate "journal-$version" write_journal killed
-[ ! -d "$checkout/lua/sediment/job/window" ] || generate "windows-$version" write_windows closed
-[ ! -d "$checkout/lua/sediment/queue" ] || generate "queue-$version" write_queue closed
-[ ! -d "$checkout/lua/sediment/queue" ] || generate "expiries-$version" write_expiries closed
-! grep -qs READ_UNDER_TAG "$checkout/lua/sediment/local/offsets.lua" ||
-    generate "holds-$version" write_holds closed
-[ ! -d "$checkout/lua/sediment/queue/tasks" ] ||
-    generate "reminders-$version" write_reminders closed
-[ ! -e "$checkout/lua/sediment/job/commit/rebuild.lua" ] ||
-    generate "edited-$version" write_edited closed
-[ ! -d "$checkout/lua/sediment/job/view" ] || generate "views-$version" write_views closed
-! ls "$checkout"/lua/sediment/job/view/edit*.lua > /dev/null 2>&1 ||
-    generate "rejected-$version" write_failed_edit closed
-! grep -qs WAS_MAP "$checkout/lua/sediment/job/view/memo.lua" ||
-    generate "tentative-$version" write_tentative_edit closed
-! grep -qs MODULES "$checkout/lua/sediment/job/view/memo.lua" ||
-    generate "modules-$version" write_modules closed
-[ ! -e "$checkout/lua/sediment/job/view/amounts.lua" ] ||
-    generate "amounts-$version" write_amounts closed
-[ ! -e "$checkout/csrc/catalog/bookkeeping.c" ] ||
-    generate "bookkeeping-$version" write_amounts closed
-[ ! -e "$checkout/lua/sediment/job/commit/summaries.lua" ] ||
-    generate "summary-$version" write_summary closed
-[ ! -e "$checkout/lua/sediment/job/window/mirrors.lua" ] ||
-    generate "mirrored-$version" write_mirrored closed
-[ ! -e "$checkout/lua/sediment/local/new_group.lua" ] ||
-    generate "newcomer-$version" write_new_group closed
-[ ! -e "$checkout/csrc/catalog/own_topics.c" ] ||
-    generate "scripted-$version" write_scripted closed
-[ ! -e "$checkout/lua/sediment/job/view/readiness.lua" ] ||
-    generate "ready-$version" write_ready closed
-[ ! -d "$checkout/lua/sediment/job/shipping" ] ||
-    generate "shipping-$version" write_shipping closed
+generate "journal-$version" write_journal killed
+for name in tiered windows queue expiries holds reminders edited views modules amounts summary \
+    mirrored; do
+    generate "$name-$version" "write_$name" closed
+done
+generate "rejected-$version" write_failed_edit closed
+generate "tentative-$version" write_tentative_edit closed
+generate "bookkeeping-$version" write_amounts closed

@@ -1,7 +1,7 @@
 -- Writes two views whose memos do not show whether they are ready, for ready_spec.lua. `total` was
 -- built, and two failed edits have left it empty. `copy` has failed on every row, and a restart has
 -- retried only some of them.
---     lua write_ready.lua DIRECTORY
+--     lua write_ready.lua DIRECTORY closed|killed
 local Output = require "sediment.job.output"
 
 local options = { background = false, clock = function() return 1700000000000 end }
@@ -32,4 +32,5 @@ function Output.transact(...)
   if copy:count() > 0 then error("interrupted", 0) end
 end
 run("copies", 1, { copy = { from = "names", map = tostring } })
+if arg[2] == "killed" then os.execute "kill -KILL $PPID" end
 assert(store:close())

@@ -1,5 +1,5 @@
 -- Writes a store with policy scripts, and the source of its mirror, for scripted_spec.lua.
---     lua write_scripted.lua DIRECTORY
+--     lua write_scripted.lua DIRECTORY closed|killed
 local sediment = require "sediment"
 
 local DAY = 86400000
@@ -40,4 +40,5 @@ compact(visits)
 assert(assert(store:kv "users"):put("ana", "1") and store:topic("users"):roll())
 assert(store:policy("drop", 'return { segment = function() return "delete" end }'))
 assert(store:set_defaults { policy_script = "drop" })
+if arg[2] == "killed" then os.execute "kill -KILL $PPID" end
 assert(source:close() and store:close())
