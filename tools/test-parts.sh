@@ -91,6 +91,8 @@ choose_suite() {                          # choose_suite GROUP/DIRECTORY/NAME
         lua5.5/table/reclaim_crash_spec | lua5.5/table/expiry_resources_spec) suite=repeats ;;
     # These need more tools.
     */operations/* | */hosts/*) suite=full ;;
+    # This runs the whole manual of the last release.
+    */released/programs_spec) suite=full ;;
     # These flip every byte of a store, load the demo's rates, or test the tests.
     */recovery/base_offset_spec | */recovery/*damage_spec | */rates_spec | \
         */lifecycle/harness_spec | */project/runner_spec | */project/tools_spec) suite=full ;;
