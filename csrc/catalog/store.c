@@ -28,6 +28,20 @@ sdm_options sdm_store_copy_options(sdm_store *s) {
   return o;
 }
 
+void sdm_store_id(sdm_store *s, char text[SDM_UUID_TEXT + 1]) {
+  sdm_mutex_lock(&s->lock);
+  sdm_uuid_encode(&s->topics.store_id, text);
+  sdm_mutex_unlock(&s->lock);
+}
+
+int sdm_draw_id(sdm_uuid *out) {
+  int rc = sdm_random(out->bytes, sizeof out->bytes);
+  out->bytes[6] = (uint8_t)((out->bytes[6] & 0x0f) | 0x40);       /* a version 4 UUID, as Kafka draws them; never all zero, */
+  out->bytes[8] = (uint8_t)((out->bytes[8] & 0x3f) | 0x80);
+  out->bytes[0] &= 0x7f;                                          /* and its text never begins with a dash */
+  return rc;
+}
+
 /* ---- memory ---- */
 
 sdm_store *sdm_store_ref(sdm_store *s) {
@@ -42,7 +56,7 @@ void sdm_store_unref(sdm_store *s) {
   sdm_journal_unmap(&s->env);
   sdm_offsets_forget(&s->env);
   sdm_topics_free(&s->topics);
-  sdm_buf_free(&s->adopted_ids);
+  sdm_buf_free(&s->owned_ids);
   sdm_membership_free(s);
   sdm_remote_unref(s->env.remote);
   sdm_fs_unref(s->pinned);

@@ -16,7 +16,7 @@
 enum { FILE_LIMIT = 1 << 30, TRIM_BYTES = 16 << 20, TRIM_MS = 5000 };
 enum { BACKGROUND_PATIENCE_MS = 50, PATIENCE_MS = 5000 };
 
-/* An earlier release would append behind the journal's back, so sediment.topics keeps it out. */
+/* Opens and backups look for a journal only if sediment.topics lists it. */
 static int list_journal(sdm_store *s, bool has_journal) {
   int rc = sdm_store_topics_lock(s);
   if (rc < 0) return rc;

@@ -12,8 +12,20 @@ enum { SDM_COMPRESSION_PRODUCER = -1 };                       /* compression_typ
 
 enum { SDM_GROUPS_MAX = 32, SDM_GROUPS_TEXT_MAX = 400 };      /* of retention.groups */
 
+/* What a topic is used as: the config `kind`. Every kind but NONE is a table, whose segments no
+** policy script may delete. Those from WINDOW on hold the store's own data. */
+typedef enum sdm_topic_kind {
+  SDM_KIND_NONE,
+  SDM_KIND_TABLE,
+  SDM_KIND_DICT,
+  SDM_KIND_WINDOW,
+  SDM_KIND_MEMO,
+  SDM_KIND_QUEUE,
+} sdm_topic_kind;
+
 typedef struct sdm_log_config {
   int cleanup_policy;
+  sdm_topic_kind kind;
   int64_t segment_bytes, segment_ms, segment_jitter_ms, segment_index_bytes, index_interval_bytes;
   int64_t retention_bytes, retention_ms, file_delete_delay_ms;
   int64_t delete_retention_ms, min_compaction_lag_ms, max_compaction_lag_ms;

@@ -283,6 +283,7 @@ static int refresh(backup *b, uint64_t *generation) {
   b->needs_cut |= s->topics.has_journal || (*generation != 0 && *generation != s->topics_generation + 1);
   *generation = s->topics_generation + 1;
   b->topics.defaults = s->topics.defaults;
+  b->topics.store_id = s->topics.store_id;
   sdm_mutex_unlock(&s->lock);
   return rc;
 }

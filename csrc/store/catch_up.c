@@ -62,7 +62,8 @@ void sdm_catch_up_bookkeeping(sdm_store *s, int64_t now) {
   size_t count;
   if (sdm_store_check_writable(s) < 0 || sdm_store_copy_topics(s, &topics, &count) < 0) return;
   for (const sdm_topic_entry *t = topics; t < topics + count; t++) {
-    if (t->state != SDM_TOPIC_LIVE || !sdm_may_be_bookkeeping(t->name)) continue;
+    if (t->state != SDM_TOPIC_LIVE) continue;
+    if (!sdm_may_be_bookkeeping(t->name, sdm_config_kind(&t->config))) continue;
     sdm_log *l;
     sdm_log_config cfg;
     for (int32_t p = 0; p < t->partitions && sdm_store_log(s, t, p, now, &l) == 0; p++) {

@@ -3,7 +3,6 @@
 #include "base/mem.h"
 #include "log/journal/parts.h"
 #include "catalog/folders.h"
-#include "log/admin/kv_marker.h"
 #include "os/host.h"
 
 int sdm_staging_begin(sdm_store *s, const char *topic, int32_t partition, int64_t now, sdm_staging *out) {
@@ -127,8 +126,6 @@ int sdm_staging_replace(sdm_store *s, sdm_staging *g, const char *topic, const s
   char *dir = sdm_folder_path(s, topic, partition), *gone = NULL;
   int rc = dir ? sdm_random(drawn.bytes, sizeof drawn.bytes) : sdm_no_memory();
   if (rc == 0 && !(gone = sdm_folder_deleted_path(s, topic, &drawn, partition))) rc = sdm_no_memory();
-  bool is_kv = partition == 0 && sdm_kv_marker_exists(&s->env, topic) == 1;
-  if (rc == 0 && is_kv) rc = sdm_kv_marker_create(s->env.fs, g->dir);
   if (rc == 0) rc = sdm_folder_write_metadata(s, g->dir, id);
   if (rc == 0) rc = replace(s, g, dir, gone, now);
   sdm_free(dir);

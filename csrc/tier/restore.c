@@ -130,11 +130,26 @@ static int restore_policy(restore *r, const sdm_topic_entry *e) {
   return rc;
 }
 
-static int restore_topic(restore *r, const sdm_topic_entry *e) {
+static int restore_kind(restore *r, sdm_topic_entry *e) {
+  enum { KIND_BYTES_MAX = 64 };
+  char id[SDM_UUID_TEXT + 1], dir[SDM_KEY_MAX];
+  sdm_topic_kind kind;
+  sdm_uuid_encode(&e->id, id);
+  sdm_writer_key(r->history.head, id, dir);
+  int rc = sdm_object_get(&r->objects, dir, SDM_TIER_KIND, KIND_BYTES_MAX, &r->text);
+  if (rc != 0) return rc == SDM_NOT_FOUND ? 0 : rc;
+  rc = sdm_topic_kind_parse((const char *)r->text.data, &kind);
+  if (rc != 0) return sdm_fail_within(rc, "the remote object %s/" SDM_TIER_KIND ": ", dir);
+  sdm_config_claim_kind(&e->config, kind);
+  return 0;
+}
+
+static int restore_topic(restore *r, sdm_topic_entry *e) {
   sdm_tier_topic *known = sdm_tier_record_topic(&r->record, &e->id, e->name);
   if (!known) return sdm_no_memory();
   known->partitions = e->partitions;
-  int rc = restore_policy(r, e);
+  int rc = restore_kind(r, e);
+  if (rc == 0) rc = restore_policy(r, e);
   for (int32_t p = 0; rc == 0 && p < e->partitions; p++) rc = restore_partition(r, e, p);
   return rc;
 }
@@ -184,6 +199,7 @@ static int write_store(restore *r) {
   r->record.role = SDM_ROLE_RESTORED;
   if (rc == 0) rc = sdm_tier_random_id(&r->record.owner);
   if (rc == 0) rc = sdm_tier_record_write(r->fs, r->root, &r->record);
+  if (rc == 0) rc = sdm_draw_id(&r->topics.store_id);
   sdm_buf_clear(&r->text);
   if (rc == 0)
     rc = write_text(r, r->root, SDM_TOPICS_NAME, sdm_topics_encode(&r->topics, &r->text));

@@ -7,6 +7,7 @@
 #include "tier/tier.h"
 
 #define SDM_TIER_POLICY "sediment.policy"
+#define SDM_TIER_KIND "sediment.kind"
 
 typedef struct sdm_tier_session {
   sdm_store *store;

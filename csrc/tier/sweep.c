@@ -75,6 +75,7 @@ static int add_description(sdm_names *keys, int64_t writer, const sdm_uuid *topi
   sdm_writer_key(writer, SDM_TIER_TOPICS, dir);
   int rc = add_key(keys, dir, id);
   sdm_writer_key(writer, id, dir);
+  if (rc == 0) rc = add_key(keys, dir, SDM_TIER_KIND);
   return rc == 0 ? add_key(keys, dir, SDM_TIER_POLICY) : rc;
 }
 

@@ -181,7 +181,7 @@ static int take_partition(sdm_tier_session *t, const sdm_topic_entry *e, sdm_log
   return rc;
 }
 
-/* Release 0.2.0 knows no list of writers, and is fenced by the marker. */
+/* The marker fences a writer that does not read the list of writers (FORMAT.md). */
 int sdm_tier_take_over(sdm_tier_session *t) {
   sdm_tier_record *r = &t->record;
   int rc = sdm_tier_authorize(t, SDM_TIER_UPDATE);

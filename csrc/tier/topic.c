@@ -1,4 +1,5 @@
-/* What a restore needs besides the segments: the topic's configs, defaults and policy script. */
+/* What a restore needs besides the segments: the topic's configs, defaults, policy script and kind.
+** The kind is an object of its own, because a release that lacks it rejects an unknown config. */
 #include <string.h>
 
 #include "base/mem.h"
@@ -7,7 +8,7 @@
 #include "tier/sweep.h"
 
 typedef struct description {
-  sdm_buf topic, policy;
+  sdm_buf topic, policy, kind;
   int64_t hash;
   sdm_tier_topic *known;
 } description;
@@ -26,16 +27,21 @@ static int describe(sdm_tier_session *t, const sdm_topic_entry *e, description *
   sdm_topics_file file = {.entries = &entry, .count = 1, .defaults = t->defaults};
   sdm_log_config cfg;
   *file.defaults.remote_url = 0;
+  sdm_config_clear_kind(&copy.config);
   *d = (description){.known = sdm_tier_record_topic(&t->record, &e->id, e->name)};
   if (!d->known) {
     sdm_no_memory();
     return SDM_NO_MEMORY;
   }
   int rc = sdm_config_effective(&e->config, &t->defaults.configs, &cfg);
-  if (rc == 0) rc = sdm_topics_encode(&file, &d->topic);
+  if (rc == 0) rc = sdm_topics_encode_for_tier(&file, &d->topic);
+  if (rc == 0 && cfg.kind != SDM_KIND_NONE) {
+    rc = sdm_buf_printf(&d->kind, "%s", sdm_topic_kind_name(cfg.kind));
+  }
   if (rc == 0 && *cfg.policy_script) rc = read_policy(t->store, cfg.policy_script, &d->policy);
   if (rc != 0) return rc;
   uint64_t hash = sdm_hash64(d->topic.data, d->topic.size);
+  if (d->kind.data) hash = sdm_hash64_on(hash, d->kind.data, d->kind.size);
   d->hash = (int64_t)(d->policy.data ? sdm_hash64_on(hash, d->policy.data, d->policy.size) : hash);
   return 0;
 }
@@ -43,6 +49,7 @@ static int describe(sdm_tier_session *t, const sdm_topic_entry *e, description *
 static int finish(description *d, int rc) {
   sdm_buf_free(&d->topic);
   sdm_buf_free(&d->policy);
+  sdm_buf_free(&d->kind);
   return rc;
 }
 
@@ -65,6 +72,11 @@ static int withdraw_namesakes(sdm_tier_session *t, const char *dir, const sdm_ti
   return rc;
 }
 
+static int publish_kind(sdm_tier_session *t, const char *dir, const description *d) {
+  if (d->kind.data) return sdm_object_put(&t->objects, dir, SDM_TIER_KIND, &d->kind);
+  return sdm_object_delete(&t->objects, dir, SDM_TIER_KIND);
+}
+
 /* The topic is recorded first, so that its objects are found again if it is deleted. */
 int sdm_tier_publish_topic(sdm_tier_session *t, const sdm_topic_entry *e) {
   char id[SDM_UUID_TEXT + 1], topics[SDM_KEY_MAX], own[SDM_KEY_MAX];
@@ -79,6 +91,7 @@ int sdm_tier_publish_topic(sdm_tier_session *t, const sdm_topic_entry *e) {
   rc = sdm_tier_save_record(t);
   if (rc == 0) rc = withdraw_namesakes(t, topics, d.known);
   if (rc == 0 && d.policy.data) rc = sdm_object_put(&t->objects, own, SDM_TIER_POLICY, &d.policy);
+  if (rc == 0) rc = publish_kind(t, own, &d);
   if (rc == 0) rc = sdm_object_put(&t->objects, topics, id, &d.topic);
   if (rc == 0) d.known->published = d.hash;
   return finish(&d, rc == 0 ? sdm_tier_save_record(t) : rc);

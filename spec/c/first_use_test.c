@@ -55,7 +55,7 @@ TEST(the_syncs_of_first_uses_do_not_grow_with_the_partitions) {
     sdm_topic *t;
     int64_t offset;
     sim_set_hook(d, count_sync, NULL);
-    CHECK_SYNCS(sdm_topic_release(open_topic(s, "first", count)), 9);
+    CHECK_SYNCS(sdm_topic_release(open_topic(s, "first", count)), 7);
     CHECK_SYNCS(sdm_topic_release(open_topic(s, "t", count)), 7);
     CHECK_SYNCS(sdm_topic_release(open_topic(s, "t", 3 * count)), 7);
     for (int opening = 0; opening < 2; opening++) {

@@ -1,6 +1,5 @@
 -- The logs of commits, memos and queue states roll when they have doubled. Users' topics do not.
 local core = require "sediment.core"
-local disk = require "disk"
 local support = require "support"
 
 local KIB, OFFSETS = 1024, "__consumer_offsets"
@@ -63,16 +62,16 @@ describe("a bookkeeping log", function()
     assert(store:kv "v.memo":put("mine", "1") and store:kv "t.q.state":put("mine", "1"))
     assert.equal("policy", select(3, build()))
     assert.equal("exists", select(3, store:queue("t", { group = "q" })))
-    assert.same({}, disk.list(path .. "/v.memo-0", "bookkeeping"))
-    assert.same({}, disk.list(path .. "/t.q.state-0", "bookkeeping"))
+    assert.equal("table", store:topic("v.memo"):config().kind)
+    assert.equal("table", store:topic("t.q.state"):config().kind)
   end)
 
-  it("is marked again in a backup, and not if a user recreates it", function()
+  it("is still one in a backup, but not if a user recreates it", function()
     assert(build() and store:backup(path .. "2") and store:delete_topic "v.memo")
     assert(store:kv "v.memo")
     assert.is_false(shrinks "v.memo")
     store = support.open(path .. "2")
-    assert(build() and shrinks "v.memo")
+    assert(shrinks "v.memo")
   end)
 
   it("waits until it has doubled", function()

@@ -36,7 +36,7 @@ describe("the command sediment", function()
       for line in more:gmatch "[^\n]+" do assert.is_true(#line <= 100, line) end
     end
     assert.same({ "sediment " .. sediment._VERSION .. "\n", "", 0 }, { run "--version" })
-    local described = ('{"format_version":5,"version":"%s"}\n'):format(sediment._VERSION)
+    local described = ('{"format_version":6,"version":"%s"}\n'):format(sediment._VERSION)
     assert.same({ described, "", 0 }, { run("--version", "--json") })
     assert.same({ described, "", 0 }, { run("--json", "--version") })
   end)

@@ -108,14 +108,11 @@ describe("a dict on the system clock", function()
     support.damaged()
   end)
 
-  it("logs that its topic's retention can delete keys", function()
-    local lines = {}
-    local function log(line) lines[#lines + 1] = line end
-    local hosted = support.open(path, { scheduler = { wait = error, spawn = error, log = log } })
-    assert(store:topic("t", { cleanup_policy = "compact,delete" }))
-    assert(Dict.new(hosted, "t") and Dict.new(hosted, "other"))
-    assert.equal(1, #lines)
-    assert.matches("retention can delete live keys of topic 't'", lines[1])
+  it("rejects a topic whose retention can delete keys, and leaves it as it is", function()
+    local topic = assert(store:topic("t", { cleanup_policy = "compact,delete" }))
+    local _, message, code = Dict.new(store, "t")
+    assert.matches("retention can delete live keys of topic 't'", message)
+    assert.same({ "policy", "none" }, { code, topic:config().kind })
   end)
 
   it("loses no increment of processes that contend, while its file is rewritten", function()

@@ -56,6 +56,7 @@ static void topics(const char *text, size_t size) {
   sdm_log_config effective;
   if (sdm_topics_decode(&f, text, size) == 0) {
     for (size_t i = 0; i < f.count; i++) (void)sdm_config_effective(&f.entries[i]->config, &(sdm_config_set){0}, &effective);
+    f.store_id.bytes[0] |= 1; /* A file of an earlier format has none. */
     MUST(sdm_topics_encode(&f, &out) >= 0 && sdm_topics_decode(&again, (char *)out.data, out.size) == 0);
     MUST(sdm_topics_encode(&again, &twice) >= 0 && twice.size == out.size && memcmp(twice.data, out.data, out.size) == 0);
   }

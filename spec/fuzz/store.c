@@ -17,7 +17,7 @@ static const sdm_uuid ids[2] = {{{1, 2, 3}}, {{4, 5, 6}}};
 static void write_topics(sim_disk *d) {
   sdm_setting items[] = {{"cleanup.policy", {.type = SDM_VALUE_STRING, .string = "compact"}}, {"segment.bytes", {.type = SDM_VALUE_INT, .integer = 1024}},
                          {"index.interval.bytes", {.type = SDM_VALUE_INT, .integer = 200}}};
-  sdm_topics_file f = {0};
+  sdm_topics_file f = {.store_id = {{7, 8, 9}}};
   sdm_topic_entry a = {.name = "a", .id = ids[0], .partitions = PARTITIONS}, b = {.name = "b", .id = ids[1], .partitions = 1};
   sdm_buf text = SDM_BUF_INIT;
   MUST(sdm_config_apply(&a.config, &(sdm_settings){items, 3}, NULL) == 0);

@@ -46,7 +46,7 @@ describe("the configs of a topic", function()
   end
 
   it("are these, with these defaults", function()
-    local expected = { ["min.cleanable.dirty.ratio"] = 0.5, preallocate = false, ["key.expiry"] = false }
+    local expected = { ["min.cleanable.dirty.ratio"] = 0.5, preallocate = false, ["key.expiry"] = false, kind = "none" }
     for _, n in ipairs(NUMBERS) do expected[n[1]] = n[2] end
     for name, w in pairs(WORDS) do expected[name] = w[1] end
     expected["policy.script"], expected.partitioner, expected["retention.groups"] = "", "murmur2", ""

@@ -1,5 +1,5 @@
 -- A policy script cannot delete the segments of a kv.
-local disk = require "disk"
+local scripts = require "scripts"
 local support = require "support"
 
 local DELETE = 'return { segment = function() return "delete" end }'
@@ -24,7 +24,7 @@ describe("a segment function", function()
   local function assert_protected()
     local _, message, code = topic:retain()
     assert.equal("policy", code)
-    assert.matches("topic 't' is a kv.*key function.*/t%-0/sediment%.kv", message)
+    assert.matches("topic 't' is a kv.*key function.*sediment topics t %-%-unset kind", message)
     assert.equal("1", assert(store:kv "t"):get "a")
   end
 
@@ -110,10 +110,10 @@ describe("a segment function", function()
     assert_unprotected()
   end)
 
-  it("deletes them once the marker file is removed", function()
+  it("deletes them once the kind is cleared", function()
     assert(assert(store:kv "t"):close())
     set_script(DELETE)
-    assert(os.remove(path .. "/t-0/sediment.kv"))
+    support.succeeded(scripts.sediment("/", "topics", "t", "--unset", "kind", "--store", path))
     assert_unprotected()
   end)
 
@@ -148,13 +148,9 @@ describe("a segment function", function()
     assert_unprotected()
   end)
 
-  it("does not stop store:kv if the marker file cannot be created", function()
-    local marker = path .. "/t-0/sediment.kv"
-    assert.equal(0, disk.run(("ln -s missing/file '%s'"):format(marker)))
-    assert.equal("1", assert(store:kv "t"):get "a")
-    assert(os.remove(marker) and store:kv "t")
-    set_script(DELETE)
-    assert_protected()
+  it("stops store:kv from using a new topic that inherits it", function()
+    assert(store:policy("p", DELETE) and store:set_defaults { policy_script = "p" })
+    for _ = 1, 2 do assert.equal("policy", select(3, store:kv "new")) end
   end)
 
   it("is reported by the stats of a kv", function()

@@ -8,7 +8,6 @@
 
 #include "base/mem.h"
 #include "format/epochs.h"
-#include "log/admin/kv_marker.h"
 #include "log/admin/script_marker.h"
 #include "log/offsets.h"
 #include "log/stage.h"
@@ -195,7 +194,6 @@ static int copy_manifest(backup *b) {
 static int take_small_files(backup *b) {
   int rc = copy_name(b, "partition.metadata");
   if (rc == 0) rc = copy_name(b, SDM_EPOCHS_NAME);
-  if (rc == 0 && b->log->partition == 0) rc = copy_name(b, SDM_KV_MARKER);
   if (rc == 0) rc = copy_name(b, SDM_SCRIPT_MARKER);
   if (rc == 0) rc = copy_snapshots(b);
   if (rc == 0) rc = copy_manifest(b);

@@ -2,25 +2,28 @@
 #include "store/table/kv.h"
 
 #include "lua/local.h"
-#include "store/task/task.h"
+#include "store/topic.h"
 
-/* core.is_kv(topic) -> boolean */
-static int is_kv(lua_State *L) {
-  lua_pushboolean(L, sdm_topic_is_kv(sdml_topic_check(L, 1)->topic));
+sdm_topic_kind sdml_check_kind(lua_State *L, int index) {
+  sdm_topic_kind kind;
+  bool is_known = sdm_topic_kind_parse(luaL_checkstring(L, index), &kind) == 0;
+  luaL_argcheck(L, is_known, index, "unknown kind");
+  return kind;
+}
+
+/* core.topic_kind(topic) -> the config `kind` | nil, message, code */
+static int topic_kind(lua_State *L) {
+  sdm_topic *t = sdml_topic_check(L, 1)->topic;
+  int rc = sdm_topic_check(t);
+  if (rc < 0) return sdml_fail(L, rc);
+  lua_pushstring(L, sdm_topic_kind_name(t->config.kind));
   return 1;
 }
 
-/* core.mark_kv(topic, in_event_loop). An event loop leaves the sync to a thread. A kv works without
-** its marker file, so a failure is ignored, and the next call tries again. */
-static int mark_kv(lua_State *L) {
-  sdml_topic *t = sdml_topic_check(L, 1);
-  int64_t now = sdml_last_now(t->store);
-  sdm_task *task = NULL;
-  if (sdm_topic_mark_kv(t->topic, now) != 1) return 0;
-  bool is_submitted = lua_toboolean(L, 2) && sdm_task_sync_kv_marker(t->topic, now, &task) == 0;
-  if (!is_submitted) sdm_topic_sync_kv_marker(t->topic, now);
-  sdm_task_close(task);
-  return 0;
+/* core.claim_kind(topic, kind) -> true | nil, message, code */
+static int claim_kind(lua_State *L) {
+  sdm_topic_kind kind = sdml_check_kind(L, 2);
+  return sdml_done(L, sdm_topic_claim_kind(sdml_topic_check(L, 1)->topic, kind));
 }
 
 /* core.script_deletes_segments(topic) -> boolean */
@@ -31,8 +34,8 @@ static int script_deletes_segments(lua_State *L) {
 }
 
 const luaL_Reg sdml_kv_functions[] = {
-    {"is_kv", is_kv},
-    {"mark_kv", mark_kv},
+    {"topic_kind", topic_kind},
+    {"claim_kind", claim_kind},
     {"script_deletes_segments", script_deletes_segments},
     {NULL, NULL},
 };

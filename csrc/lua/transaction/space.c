@@ -73,12 +73,6 @@ static int shrink_topic(lua_State *L) {
   return sdml_done(L, rc);
 }
 
-/* core.mark_bookkeeping(topic) -> true | nil, message, code */
-static int mark_bookkeeping(lua_State *L) {
-  sdml_topic *t = sdml_topic_check(L, 1);
-  return sdml_done(L, sdm_topic_mark_bookkeeping(t->topic, sdml_last_now(t->store)));
-}
-
 /* core.compact_bookkeeping(store) */
 static int compact_bookkeeping(lua_State *L) {
   sdm_store *s = sdml_store_check(L, 1)->store;
@@ -121,7 +115,6 @@ void sdml_add_space(lua_State *L) {
       {"disk_room", disk_room},
       {"measure_topic", measure_topic},
       {"shrink_topic", shrink_topic},
-      {"mark_bookkeeping", mark_bookkeeping},
       {"compact_bookkeeping", compact_bookkeeping},
       {"overdue_topic", overdue_topic},
       {"release_iterator", release_iterator},

@@ -1,37 +1,31 @@
-/* Marks a topic as a kv, and asks its policy script whether that would suit one. */
+/* Saves a table's kind, and asks its policy script whether that would suit one. */
 #include "store/table/kv.h"
 
 #include "cleaner/policy.h"
-#include "log/admin/kv_marker.h"
-#include "log/reserve.h"
 #include "store/topic.h"
 
-bool sdm_topic_is_kv(sdm_topic *t) {
-  if (sdm_topic_check(t) < 0) return false;
-  return sdm_kv_marker_exists(&t->store->env, t->entry.name) == 1;
+int sdm_topic_lacks_kind(sdm_topic *t, sdm_topic_kind kind) {
+  int rc = sdm_topic_check(t);
+  if (rc < 0) return rc;
+  sdm_config_set config = t->entry.config;
+  return t->store->env.writable && sdm_config_claim_kind(&config, kind);
 }
 
-int sdm_topic_mark_kv(sdm_topic *t, int64_t now) {
-  sdm_log *l;
-  sdm_file *loan;
-  if (sdm_topic_is_kv(t)) return 0;
-  int rc = sdm_topic_log(t, 0, now, &l);
-  if (rc == 0) rc = sdm_log_check_writable(l);
-  if (rc < 0) return rc;
-  rc = sdm_kv_marker_create(l->fs, l->dir);
-  if (sdm_reserve_borrow(l->env, rc, &loan)) {
-    rc = sdm_reserve_repay(l->env, loan, sdm_kv_marker_create(l->fs, l->dir));
-  }
-  return rc < 0 ? rc : 1;
+static int claim_locked(sdm_topic *t, sdm_topic_kind kind) {
+  const sdm_topic_entry *e = sdm_topics_find_this(&t->store->topics, t->entry.name, &t->entry.id);
+  if (!e) return sdm_store_topic_deleted(t->entry.name);
+  sdm_topic_entry changed = *e;
+  if (!sdm_config_claim_kind(&changed.config, kind)) return 0;
+  return sdm_store_topics_save_entry(t->store, &changed);
 }
 
-int sdm_topic_sync_kv_marker(sdm_topic *t, int64_t now) {
-  sdm_log *l;
-  int rc = sdm_topic_log(t, 0, now, &l);
-  if (rc < 0) return rc;
-  rc = l->fs->sync_dir(l->fs, l->dir, NULL);
-  if (rc < 0) sdm_fs_unlink_in(l->fs, l->dir, SDM_KV_MARKER);
-  return rc;
+int sdm_topic_claim_kind(sdm_topic *t, sdm_topic_kind kind) {
+  int rc = sdm_topic_lacks_kind(t, kind);
+  if (rc <= 0) return rc;
+  if ((rc = sdm_store_topics_lock(t->store)) < 0) return rc;
+  rc = claim_locked(t, kind);
+  sdm_store_topics_unlock(t->store);
+  return rc < 0 ? rc : sdm_topic_check(t);
 }
 
 bool sdm_topic_script_deletes_segments(sdm_topic *t, int64_t now) {

@@ -18,6 +18,7 @@ typedef struct topic_task {
   sdm_uuid id;
   int64_t now, count;
   int32_t partition;
+  sdm_topic_kind kind;
   bool purges;
   sdm_snapshot_writer *writer;
 } topic_task;
@@ -102,13 +103,15 @@ int sdm_task_add_partitions(sdm_topic *t, int64_t count, int64_t now, sdm_task *
   return begin(t, &(topic_task){.work = add_partitions, .now = now, .count = count}, out);
 }
 
-static int sync_kv_marker(const topic_task *k, sdm_topic *t) {
-  return sdm_topic_sync_kv_marker(t, k->now);
+static int claim_kind(const topic_task *k, sdm_topic *t) {
+  return sdm_topic_claim_kind(t, k->kind);
 }
 
-int sdm_task_sync_kv_marker(sdm_topic *t, int64_t now, sdm_task **out) {
+int sdm_task_claim_kind(sdm_topic *t, sdm_topic_kind kind, int64_t now, sdm_task **out) {
   *out = NULL;
-  return begin(t, &(topic_task){.work = sync_kv_marker, .now = now}, out);
+  int rc = sdm_topic_lacks_kind(t, kind);
+  if (rc <= 0) return rc;
+  return begin(t, &(topic_task){.work = claim_kind, .now = now, .kind = kind}, out);
 }
 
 static int reopen_table(const topic_task *k, sdm_topic *t) {

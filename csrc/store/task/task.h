@@ -17,8 +17,8 @@ int sdm_task_enable_expiry(sdm_topic *t, int64_t now, sdm_task **out);
 /* sdm_topic_alter, to `count` partitions. */
 int sdm_task_add_partitions(sdm_topic *t, int64_t count, int64_t now, sdm_task **out);
 
-/* sdm_topic_sync_kv_marker */
-int sdm_task_sync_kv_marker(sdm_topic *t, int64_t now, sdm_task **out);
+/* sdm_topic_claim_kind */
+int sdm_task_claim_kind(sdm_topic *t, sdm_topic_kind kind, int64_t now, sdm_task **out);
 
 /* sdm_table_reopen */
 int sdm_task_reopen_table(sdm_table *table, sdm_topic *t, int64_t now, sdm_task **out);

@@ -3,6 +3,7 @@ local closed = require "sediment.base.closed"
 local core = require "sediment.core"
 local must = require("sediment.base.errors").must
 local shortened = require "sediment.topic.shortened_retention"
+local topic_kind = require "sediment.topic.kind"
 
 local tasks = {}
 
@@ -86,6 +87,22 @@ function tasks.enable_expiry(topic)
   if scheduler then must(tasks.change_topics(scheduler, core.begin_expiry, topic)) end
   if not must(topic:config())["key.expiry"] then must(topic:alter { key_expiry = true }) end
   return true
+end
+
+--- Saves the kind, if the topic has none or is only a plain table. A full disk must not keep a
+--- table from being read and freed, so the kind is then left for the next open to save.
+---@param topic sediment.topic
+---@param kind sediment.topic_kind
+---@return true?, string?, string?
+function tasks.claim_kind(topic, kind)
+  if not topic_kind.can_be_saved(topic) or topic_kind.of(topic) == kind then return true end
+  local scheduler = core.life(topic).scheduler
+  if scheduler and not tasks.change_topics(scheduler, core.begin_kind, topic, kind) then
+    return closed()
+  end
+  local is_saved, message, code = core.claim_kind(topic, kind)
+  if is_saved or code == "disk_full" then return true end
+  return nil, message, code
 end
 
 --- Runs a task ahead of core.open. All callers share it, and `owner` keeps it until `end_open`.

@@ -35,6 +35,11 @@ local function check_known(definition, described)
   end
 end
 
+-- Opening a table saves its kind, and the first ttl sets key.expiry.
+local function is_saved_by_use(config, value)
+  return config == "kind" or config == "key.expiry" and value
+end
+
 -- What of a topic differs: { kind = "alter", name=, set = { config = value }, reset = { config, ... }, lines = { text, ... } }; "same" when
 -- nothing does.
 local function compare(topic, definition, options, store)
@@ -53,7 +58,7 @@ local function compare(topic, definition, options, store)
     if new ~= nil and new ~= old.value then
       set[config] = new
       lines[#lines + 1] = ("~ %s: %s %s (%s) -> %s"):format(name, config, text.value(old.value), old.source, text.value(new))
-    elseif new == nil and old.source == "topic" and not (config == "key.expiry" and old.value) then       -- The first ttl sets it.
+    elseif new == nil and old.source == "topic" and not is_saved_by_use(config, old.value) then
       if reset then back[#back + 1] = config end
       lines[#lines + 1] = ("%s %s: %s %s %s"):format(reset and "~" or " ", name, config, text.value(old.value),
         reset and "-> the store's default" or "is not in the file")

@@ -14,6 +14,7 @@ local open_transactions = require "sediment.command.store.open_transactions"
 local stores = require "sediment.command.store.stores"
 local survivors = require "sediment.command.keys.survivors"
 local text = require "sediment.command.terminal.text"
+local topic_kind = require "sediment.topic.kind"
 
 local dump = { summary = "Print the latest value of each key." }
 
@@ -98,7 +99,7 @@ function dump.execute(given)
     end)
     local local_topic = not given.value_format and check.is_local(store)
       and store:topic(given.topic)
-    local may_warn = local_topic and dict_topic.is_marked(store, given.topic, local_topic)
+    local may_warn = local_topic and topic_kind.of(local_topic) == "dict"
     local now = given.at and given.at.time or core.wall_ms()
     for _, stored in ipairs(keys) do
       local value, offset, timestamp, p, deadline = entry(stored) -- It may have just expired.

@@ -1,7 +1,6 @@
 -- sediment get
 local Spellings = require "sediment.format.spellings"
 local arguments = require "sediment.command.options.arguments"
-local check = require "sediment.base.check"
 local core = require "sediment.core"
 local dict_topic = require "sediment.table.kv.dict_topic"
 local errors = require "sediment.base.errors"
@@ -14,6 +13,7 @@ local naming = require "sediment.command.keys.naming"
 local open_transactions = require "sediment.command.store.open_transactions"
 local stores = require "sediment.command.store.stores"
 local text = require "sediment.command.terminal.text"
+local topic_kind = require "sediment.topic.kind"
 
 local get = { summary = "Print the value of a key." }
 
@@ -114,8 +114,7 @@ function get.execute(given)
   return stores.with(given, { readonly = true }, function(store)
     local topic = errors.must(store:topic(given.topic))
     open_transactions.warn("sediment get", topic)
-    given.shows_dict = not given.value_format and check.is_local(store)
-      and dict_topic.is_marked(store, given.topic, topic)
+    given.shows_dict = not given.value_format and topic_kind.of(topic) == "dict"
     return look_up(topic, given, formats.open(store, given))
   end)
 end

@@ -8,6 +8,7 @@ local naming = require "sediment.command.keys.naming"
 local shared_tables = require "sediment.command.store.shared_tables"
 local stores = require "sediment.command.store.stores"
 local text = require "sediment.command.terminal.text"
+local topic_kind = require "sediment.topic.kind"
 local ttl = require "sediment.command.options.ttl"
 
 local put = { summary = "Set the value of a key." }
@@ -87,7 +88,7 @@ function put.execute(given)
     if not topic then
       text.complain("sediment put", ("created the compacted topic '%s'"):format(given.topic))
     end
-    if not given.value_format and dict_topic.is_read_by(state) then
+    if not given.value_format and topic_kind.of(state.topic) == "dict" then
       errors.fail("policy", "topic '%s': %s, or pass --value-format string to store VALUE as it is",
         given.topic, dict_topic.ADVICE)
     end

@@ -9,6 +9,7 @@ local group_status = require "sediment.admin.groups.group_status"
 local job_owner = require "sediment.command.load.job_owner"
 local lazy = require "sediment.base.lazy"
 local mirror_owners = require "sediment.command.load.mirror_owners"
+local topic_kind = require "sediment.topic.kind"
 
 local queue_layout = lazy.require "sediment.queue.state.layout"
 local queues = lazy.require "sediment.admin.monitoring.queues"
@@ -29,7 +30,7 @@ local OF_MIRROR = "'%s' is the target of %s, so load the mirror's source instead
 ---@param name string
 local function reject_dict(store, name)
   local topic = errors.unless("unknown_topic", core.peek_topic, store, name)
-  if topic and dict_topic.is_marked(store, name, topic) then
+  if topic and topic_kind.of(topic) == "dict" then
     errors.fail("policy", "topic '%s': %s", name, dict_topic.ADVICE)
   end
 end

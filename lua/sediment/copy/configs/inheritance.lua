@@ -62,6 +62,7 @@ inheritance.CONFIGS = {
   ["max.compaction.lag.ms"] = { rule = copied, saved = true },
   ["min.cleanable.dirty.ratio"] = { rule = copied },
   ["key.expiry"] = { rule = local_only },
+  ["kind"] = { rule = local_only },
   ["partitioner"] = { rule = local_only },
   ["policy.script"] = { rule = copied },
   ["policy.interval.ms"] = { rule = copied },

@@ -38,7 +38,7 @@ local function check_memo(options, name)
   if not topic then return end
   -- A topic inherits the store's default `policy.script`, and the check below rejects a script that
   -- can delete segments. So turn that default off first, if the memo has never had a record.
-  internal_topics.prepare_state(options.store, name)
+  internal_topics.prepare_state(options.store, name, "memo")
   check_retention(options, name, topic)
 end
 
@@ -62,7 +62,7 @@ end
 local function create_views(script, store)
   for name in pairs(script.views) do
     if not store:topic(name) then must(store:kv(name)):close() end -- Opening a table creates it.
-    internal_topics.prepare_state(store, name .. memo.SUFFIX) -- This creates a missing memo.
+    internal_topics.prepare_state(store, name .. memo.SUFFIX, "memo") -- It creates a missing one.
   end
 end
 

@@ -30,7 +30,7 @@ local function move_to_new_topic(tbl)
   local topic, message, code = tbl.log.open_topic(tbl.store, tbl.name)
   if code == "unknown_topic" then message = DELETED:format(tbl.name) end
   must(topic, message, code)
-  must(retention.require_none(tbl.store, tbl.name, topic))
+  must(retention.require_none(tbl.name, topic))
   if tbl.topic ~= old then return true end -- Another coroutine was first.
   must(tbl.switch_topic(tbl, topic))
   offsets.invalidate(tbl.returned, old_end)
