@@ -33,7 +33,7 @@ $(O)/spec/kafka_pipeline_thread_test: TEST_WRAP := -Wl,--wrap=rd_kafka_metadata 
 $(O)/spec/kafka_member_start_test: TEST_WRAP := -Wl,--wrap=rd_kafka_DescribeConsumerGroups
 $(O)/spec/kafka_reclaimer_thread_test: TEST_WRAP := -Wl,--wrap=rd_kafka_message_destroy
 
-$(O)/spec/first_use_test $(O)/spec/power_loss_test $(O)/spec/backup_test $(O)/spec/snapshot_test: $(B)/spec/sim/disk.o $(B)/spec/sim/disk_crash.o
+$(O)/spec/conversion_test $(O)/spec/first_use_test $(O)/spec/power_loss_test $(O)/spec/backup_test $(O)/spec/snapshot_test: $(B)/spec/sim/disk.o $(B)/spec/sim/disk_crash.o
 
 $(O)/spec/flush_wait_thread_test: TEST_WRAP := -Wl,--wrap=pthread_cond_timedwait
 $(O)/spec/log_wake_test: TEST_WRAP := -Wl,--wrap=sdm_futex_wake_all

@@ -2,6 +2,7 @@
 -- the kernel unmounts it and detaches its loop device even if the case is killed.
 local support = require "support"
 local disk = require "disk"
+local releases = require "releases"
 
 local LUA = os.getenv "SEDIMENT_LUA" or "lua5.4"
 
@@ -66,6 +67,17 @@ for _, fs in ipairs(FILE_SYSTEMS) do
         end
       end)
     end
+
+    it("does not keep an older store from being opened, read and freed", function()
+      if mountable == nil then mountable = run(fs, "true") == 0 end
+      if not mountable then return pending("needs mkfs and the right to mount " .. fs.name) end
+      local old = releases.build(releases.COMMITS["0.9.0"])
+      if not old then return pending "the git history lacks release 0.9.0" end
+      for _, variant in ipairs { "reserved", "unreserved" } do
+        local case = ("%s spec/full_disk/older_store.lua '%s' %s"):format(LUA, old, variant)
+        assert.equal("the older store was freed\n", (select(2, run(fs, case))))
+      end
+    end)
 
     it("blocks a job, which resumes by itself once there is space", function()
       if mountable == nil then mountable = run(fs, "true") == 0 end
