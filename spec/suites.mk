@@ -145,13 +145,12 @@ kills:  ## kill and stop processes that share a store (SECONDS=60 or KILLS=n, SE
 	  $$(command -v musl-gcc > /dev/null && echo --musl build/musl/kills)
 
 .PHONY: lifecycle
-lifecycle:  ## check random histories against a model (SECONDS=60 SEED=1 LUA= MIXED=1 SCRIPT= TREE=)
+lifecycle:  ## check random histories against a model (SECONDS=60 SEED=1 LUA= SCRIPT= TREE=)
 	@$(CHECK_NUMBERS) FAULTS '$(FAULTS)'
 	@sh tools/install-deps.sh
 	@$(MAKE) $(PARALLEL) built
 	@SEDIMENT_LUA='$(LUA)' '$(LUA)' spec/lifecycle/main.lua --seed $(SEED) $(addprefix --seconds ,$(SECONDS)) \
-	  $(addprefix --faults ,$(FAULTS)) $(if $(SCRIPT),--script '$(SCRIPT)') $(if $(TREE),--tree '$(TREE)') \
-	  $(if $(filter-out 0,$(MIXED)),--mixed)
+	  $(addprefix --faults ,$(FAULTS)) $(if $(SCRIPT),--script '$(SCRIPT)') $(if $(TREE),--tree '$(TREE)')
 
 .PHONY: nginx
 nginx:  ## reload, upgrade and kill nginx under load (SECONDS=60 SEED=1)

@@ -73,8 +73,7 @@ choose_suite() {                          # choose_suite GROUP/DIRECTORY/NAME
         luajit/interop/kafka_scripts_spec | luajit/log/oversize_spec | \
         luajit/log/many_segments_spec | luajit/operations/estimate_spec) suite=repeats ;;
     # Lua 5.4 runs these, and LuaJIT has no code of its own in what they add to its other specs.
-    luajit/lifecycle/mixed_spec | luajit/project/docs_examples_spec | luajit/rules/model_spec)
-        suite=repeats ;;
+    luajit/project/docs_examples_spec | luajit/rules/model_spec) suite=repeats ;;
     # Mirrors and queues are Lua code on the bindings that the sanitizer's other specs call.
     asan/mirror/* | asan/queue/*) suite=repeats ;;
     # These reach csrc/lua/view. The other specs of views are about its callers.

@@ -1,4 +1,4 @@
--- Histories that only edit one job, since a mixed one rarely combines three edits.
+-- Histories that only edit one job, since an ordinary one rarely combines three edits.
 local history = require "lifecycle.history"
 local operations = require "lifecycle.operations"
 local random = require "lifecycle.random"

@@ -18,7 +18,6 @@ return {
 }]]
 
 return function(world, step, topic)
-  if not world:has_release "0.3.0" then return end
   local name = "once_" .. topic.name
   local order = step.precious and '"timestamp"' or "nil"
   disk.write(world:path(name .. ".lua"), SCRIPT:format(topic.name, order, name))

@@ -3,7 +3,6 @@ local Random = require "lifecycle.random"
 local history = require "lifecycle.history"
 local model = require "lifecycle.model"
 local operations = require "lifecycle.operations"
-local releases = require "releases"
 local script = require "lifecycle.script"
 
 describe("the life-cycle test", function()
@@ -64,16 +63,6 @@ describe("the life-cycle test", function()
     assert.same({ killed = 2, answered = 2 }, options.counts.job) -- One is exactly once.
     assert.same({ killed = 1, answered = 1 }, options.counts.copy)
   end)
-
-  for _, kind in ipairs { "tables", "checkpoint", "both" } do
-    it("finds the double count of release 0.5.0 in a job of the kind " .. kind, function()
-      local tree = releases.build(releases.COMMITS["0.5.0"])
-      if not tree then return pending "needs 0.5.0 in the git history" end
-      local steps = script.parse("cached_job shortage=disk count=5 failures=4 kind=" .. kind)
-      local fault = assert(history.run(steps, { tree = tree }), "no fault was found")
-      assert.matches("^a job with a cache has counted", fault.message)
-    end)
-  end
 
   it("shrinks a failure to the steps and arguments that cause it", function()
     local text = [[

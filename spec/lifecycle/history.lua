@@ -2,7 +2,6 @@
 local Random = require "lifecycle.random"
 local World = require "lifecycle.world"
 local operations = require "lifecycle.operations"
-local releases = require "releases"
 local script = require "lifecycle.script"
 
 local history = {}
@@ -33,28 +32,13 @@ function history.generate(seed, without)
   return steps
 end
 
---- Lets about half of the steps start their processes with the last release.
-function history.mix(steps, seed)
-  local r = Random.new(-seed)
-  for _, step in ipairs(steps) do step.old = r:chance(0.5) or nil end
-  return steps
-end
-
-local function old_tree_for(steps)
-  for _, step in ipairs(steps) do
-    if step.old then
-      return assert(releases.build(releases.LAST), "the git history lacks " .. releases.LAST)
-    end
-  end
-end
-
 local function with_traceback(err)
   return type(err) == "table" and err or debug.traceback(tostring(err), 2)
 end
 
 --- Returns nil, or the first fault: its `kind`, `message` and `step`. The options are World.new's.
 function history.run(steps, options)
-  local world, at = World.new(options, old_tree_for(steps)), 0
+  local world, at = World.new(options), 0
   local ok, err = xpcall(function()
     for i, step in ipairs(steps) do
       at = i

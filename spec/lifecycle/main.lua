@@ -10,7 +10,6 @@ local parser = require "argparse"("spec/lifecycle/main.lua", "Checks random hist
 parser:option("--seconds", "How long to start new histories.", "60"):convert(tonumber)
 parser:option("--seed", "The seed of the first history.", "1"):convert(tonumber)
 parser:option("--tree", "The built checkout to test.", ".")
-parser:flag("--mixed", "Let some processes run the last release.")
 parser:option("--script", "Replay this file instead.")
 parser:option("--faults", "Stop after this many different faults.", "1"):convert(tonumber)
 parser:option("--without", "Omit this operation, to look past a known fault."):count "*"
@@ -50,7 +49,6 @@ end
 local began, seed, passed, failed, reported, seen = system.monotime(), given.seed, 0, 0, 0, {}
 repeat
   local steps = history.generate(seed, without)
-  if given.mixed then history.mix(steps, seed) end
   local fault = history.run(steps, options)
   if fault then
     failed = failed + 1

@@ -56,7 +56,6 @@ end
 
 -- Its receiver is down while the clock is ahead.
 local function shipper(self)
-  if not require("sediment").job_script then return nil end -- Release 0.8.0 has no on_batch.
   return {
     group = "shipper", topics = { "events", shipped = Services.LOG }, from = { "events" },
     batch = { max = 3, wait_ms = 1 },
@@ -87,9 +86,7 @@ local function start(self, must)
   for _, script in ipairs { counter(self), mailer(self), greeter(self), shipper(self) } do
     self.jobs[script.group] = must(store:job(script))
   end
-  if self.jobs.shipper then -- Release 0.8.0 does not flush a script's files either.
-    self.jobs.exporter = must(store:job(package.searchpath("lifecycle.exporter", package.path)))
-  end
+  self.jobs.exporter = must(store:job(package.searchpath("lifecycle.exporter", package.path)))
   self.queue = must(store:queue("events", {
     group = "handlers", lease_ms = "3s", backoff_ms = "100ms", attempts = 1000,
   }))
@@ -105,8 +102,8 @@ local function start(self, must)
 end
 
 function Services.shorten_pauses()
-  local has_retry, Retry = pcall(require, "sediment.scheduler.retry")
-  if has_retry then Retry.first_pause_ms, Retry.longest_pause_ms = 2, 20 end
+  local Retry = require "sediment.scheduler.retry"
+  Retry.first_pause_ms, Retry.longest_pause_ms = 2, 20
 end
 
 --- `skew_ms` is how far its clock has run ahead of the worker's.

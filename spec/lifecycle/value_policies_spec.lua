@@ -2,16 +2,14 @@
 local Random = require "lifecycle.random"
 local history = require "lifecycle.history"
 local operations = require "lifecycle.operations"
-local releases = require "releases"
 local script = require "lifecycle.script"
 
 local FIRST, HISTORIES, EVERY = jit and 511 or 501, 2, 6 -- The two Luas run different histories.
 
--- The key k1 moves from partition 0 to 1, and k2 from 1 to 2. Process 2 runs the last release if
--- the history is mixed.
+-- The key k1 moves from partition 0 to 1, and k2 from 1 to 2.
 local EACH_FORM = [[
   create
-  read process=2 table=shared %s
+  read process=2 table=shared
   mirror
   value_policy moves=true nth=1
   value_policy nth=1 reach=everywhere
@@ -26,14 +24,6 @@ local EACH_FORM = [[
   mirror
   heal]]
 
-local function check_each_form(old)
-  local options = { counts = {} }
-  assert.is_nil(history.run(script.parse(EACH_FORM:format(old)), options))
-  assert.is_nil(options.counts.value_policy.skipped)
-  assert.equal(1, options.counts.events["keys kept for a value in another partition"])
-  assert.equal(1, options.counts.events["values deleted in a former partition"])
-end
-
 local function generate(seed)
   local r, steps = Random.new(seed), history.generate(seed)
   for i = #steps - 1, 3, -EVERY do
@@ -45,13 +35,12 @@ local function generate(seed)
 end
 
 describe("histories with a script that deletes by value", function()
-  it("keep a moved key, and delete it here or everywhere", function() check_each_form "" end)
-
-  it("leave a topic that the last release can read and compact", function()
-    if not releases.build(releases.LAST) then
-      return pending("needs " .. releases.LAST .. " in the git history")
-    end
-    check_each_form "old=true"
+  it("keep a moved key, and delete it here or everywhere", function()
+    local options = { counts = {} }
+    assert.is_nil(history.run(script.parse(EACH_FORM), options))
+    assert.is_nil(options.counts.value_policy.skipped)
+    assert.equal(1, options.counts.events["keys kept for a value in another partition"])
+    assert.equal(1, options.counts.events["values deleted in a former partition"])
   end)
 
   it("return the model's answers", function()

@@ -2,7 +2,6 @@
 local Random = require "lifecycle.random"
 local history = require "lifecycle.history"
 local operations = require "lifecycle.operations"
-local releases = require "releases"
 local script = require "lifecycle.script"
 
 local FIRST = tonumber(os.getenv "SEED") or jit and 101 or 1
@@ -22,10 +21,9 @@ local function with_views(seed)
   return steps
 end
 
--- Process 2 runs the last release, if the steps keep the argument `old`.
 local FAILED_EDITS = [[
   create
-  put key=k2 process=2 old=true
+  put key=k2 process=2
   put key=k3
   put key=k4
   views edit=typo
@@ -67,25 +65,7 @@ describe("views among the other operations", function()
   end)
 
   it("stay ready through failed edits, and lose their deleted rows", function()
-    local steps = script.parse((FAILED_EDITS:gsub(" old=true", "")))
+    local steps = script.parse(FAILED_EDITS)
     assert.equal(4, run(0, steps)["failed edits of views"])
-  end)
-end)
-
-describe("views in mixed histories", function()
-  if not releases.build(releases.LAST) then
-    return pending("needs " .. releases.LAST .. " in the git history")
-  end
-
-  for seed = FIRST + SEEDS, FIRST + 2 * SEEDS - 1 do
-    it("equal the model, with the seed " .. seed, function()
-      assert.truthy(run(seed, history.mix(with_views(seed), seed))["views compared"])
-    end)
-  end
-
-  it("let each release end the other's failed edit", function()
-    local events = run(0, script.parse(FAILED_EDITS))
-    assert.equal(4, events["failed edits of views"])
-    assert.truthy(events["views run by the last release"])
   end)
 end)

@@ -25,8 +25,8 @@ end
 function World.system_time() return math.floor(system.gettime() * 1000) end
 
 --- Options: `tree` is the checkout to test, `counts` collects statistics, and `patience` is how
---- many seconds a process may sleep in one call. A mixed history also has an `old_tree`.
-function World.new(options, old_tree)
+--- many seconds a process may sleep in one call.
+function World.new(options)
   local pipe = assert(io.popen "mktemp -d")
   local directory = assert(pipe:read "*l")
   pipe:close()
@@ -35,7 +35,7 @@ function World.new(options, old_tree)
   return setmetatable({
     directory = directory, tree = options.tree or lfs.currentdir(), counts = options.counts or {},
     patience = options.patience or 5, workers = {}, processes = {}, serial = 0,
-    old_tree = old_tree, epoch = epoch, now = epoch, restores = 0,
+    epoch = epoch, now = epoch, restores = 0,
     stored = { topics = {} }, -- What the store holds, and a backup therefore restores.
     performed = {}, -- The last step of each operation and topic that `heal` repeats.
     outside = {}, -- What operations keep elsewhere.
@@ -74,17 +74,12 @@ end
 --- The time on a process's clock; without a process, on the command's.
 function World:time(process) return is_simulated(process) and self.now or World.system_time() end
 
---- The checkout of the processes that the present step starts.
-function World:step_tree() return self.is_old and self.old_tree or self.tree end
-
-function World:executable() return self:step_tree() .. "/bin/sediment" end
+function World:executable() return self.tree .. "/bin/sediment" end
 
 function World:start(words)
   for i, word in ipairs(words) do words[i] = quote(word) end
-  local command = environment(self:step_tree()) .. disk.lua() .. " " .. table.concat(words, " ")
+  local command = environment(self.tree) .. disk.lua() .. " " .. table.concat(words, " ")
   local process = Process.start(self.directory, command)
-  process.is_old = self.is_old
-  if self.is_old then self:count("events", "processes of the last release") end
   self.processes[#self.processes + 1] = process
   return process
 end
@@ -209,35 +204,6 @@ function World:command(arguments, justified, crash)
   return self:finish_command(self:start_command(arguments, crash), justified)
 end
 
-local versions = {}
-
-local function version_of(tree)
-  if versions[tree] then return versions[tree] end
-  local command = ("%s%s %s --version"):format(environment(tree), disk.lua(),
-    quote(tree .. "/bin/sediment"))
-  local pipe = assert(io.popen(command))
-  versions[tree] = assert(pipe:read "*l", "cannot run the command of " .. tree)
-  pipe:close()
-  return versions[tree]
-end
-
-local function is_at_least(tree, version)
-  local function padded(text)
-    return (text:match "%d[%d.]+":gsub("%d+", function(n) return ("%03d"):format(n) end))
-  end
-  return padded(version_of(tree)) >= padded(version)
-end
-
---- Whether the worker `id`, or else every process of the history, has at least that release. Steps
---- omit the features that an older one lacks.
-function World:has_release(version, id)
-  local tree = (not id or self:worker(id).is_old) and self.old_tree or self.tree
-  return is_at_least(tree, version)
-end
-
---- The same for the command of the present step.
-function World:command_has_release(version) return is_at_least(self:step_tree(), version) end
-
 -- The model
 
 --- Reads the logs of a store, and a new table of each, in a process that keeps nothing open.
@@ -259,13 +225,11 @@ function World:observe(topic, allow)
   return added
 end
 
---- Runs a step, then checks that the logs and a new table of each topic equal the model. With
---- `step.old`, the processes that it starts run the last release, and keep doing so in later steps.
+--- Runs a step, then checks that the logs and a new table of each topic equal the model.
 function World:perform(step)
   local operation = require("lifecycle.operations").steps[step.op]
   assert(operation, "unknown operation " .. step.op)
-  local arguments, outer, was_old = model.copy(step), self.op, self.is_old
-  self.is_old = step.old or was_old
+  local arguments, outer = model.copy(step), self.op
   for name, default in pairs(draw.DEFAULTS) do arguments[name] = step[name] or default end
   self.op, self.now, self.logs = step.op, self.now + 1, nil
   self.latest = math.max(self.latest or 0, self.now) -- The clock can step back.
@@ -281,7 +245,7 @@ function World:perform(step)
       model.check(each, "a new table", self.logs[name].values)
     end
   end
-  self.op, self.is_old, self.inner, self.logs = outer, was_old, nil, nil
+  self.op, self.inner, self.logs = outer, nil, nil
 end
 
 return World

@@ -13,21 +13,15 @@ calls.KINDS = {
   { shared = true, ordered = true },
   { shared = true, ordered = true, format = "json" },
   { shared = true, ordered = true, decode = tonumber },
+  -- Only store:kv takes `ordered` without `shared`.
+  { ordered = true, format = "json" },
+  { ordered = true },
 }
-
--- RELEASED=1 leaves out what 0.3.0 lacks, so that the test can run against it.
-local is_released = os.getenv "RELEASED" ~= nil
-
--- Only store:kv takes `ordered` without `shared`.
-if not is_released then
-  table.insert(calls.KINDS, { ordered = true, format = "json" })
-  table.insert(calls.KINDS, { ordered = true })
-end
 
 function calls.is_kv(kind) return kind.ordered and not kind.shared end
 
 function calls.open(store, kind, coalesce)
-  local options = { coalesce = not is_released and coalesce or nil }
+  local options = { coalesce = coalesce or nil }
   for name, value in pairs(kind) do options[name] = value end
   return assert(store[calls.is_kv(kind) and "kv" or "table"](store, "view", options))
 end
@@ -51,9 +45,7 @@ function calls.is_lasting(seed) return math.floor(seed / #calls.KINDS) % 4 >= 2 
 function calls.draw(r, kind, seed)
   local round = math.floor(seed / #calls.KINDS)
   local method = r:pick(round % 2 == 1 and FEW[kind.format and 1 or 2] or METHODS)
-  if NEEDS[method] and not kind[NEEDS[method]] or method == "lookup" and is_released then
-    return calls.draw(r, kind, seed)
-  end
+  if NEEDS[method] and not kind[NEEDS[method]] then return calls.draw(r, kind, seed) end
   local function maybe(p, list) return r:chance(p) and r:pick(list) or nil end
   local keys = round % 2 == 1 and FEW_KEYS or calls.KEYS
   local call = { method = method, key = r:pick(keys), n = r:int(1, 99) }
@@ -61,10 +53,10 @@ function calls.draw(r, kind, seed)
   if round % 2 == 1 then call.ttl = not kind.format and 10000 or nil end
   if calls.is_lasting(seed) then call.ttl = nil end
   call.is_object = kind.format and not call.key:find "n$"
-  if method == "put" or method == "delete" or method == "expire" and not is_released then
+  if method == "put" or method == "delete" or method == "expire" then
     call.expects = maybe(0.25, { "absent", "current", "other" })
   end
-  call.keep_ttl = method == "put" and not is_released and maybe(0.3, { true }) or nil
+  call.keep_ttl = method == "put" and maybe(0.3, { true }) or nil
   if method == "range" then
     call.range = {
       prefix = maybe(0.3, { "a", "a/", "c" }), from = maybe(0.3, calls.KEYS),

@@ -10,7 +10,6 @@ local function use_clock(history)
     options.clock, options.background = history.options.clock, false
     return open(path, options)
   end
-  if os.getenv "RELEASED" then require("sediment.core").wall_ms = history.options.clock end
 end
 
 -- Changes a key after the job has read and written it. The job must not overwrite that.

@@ -72,8 +72,7 @@ function remote.run_cached(worker, request)
   -- Without a scheduler, retries are logged to stderr, and writing that file would raise SIGXFSZ.
   rawset(io, "stderr", assert(io.open("/dev/null", "w")))
   Services.shorten_pauses()
-  local file = request.name .. ".lua"
-  local job = worker.must(worker.store():job(request.by_file and file or dofile(file)))
+  local job = worker.must(worker.store():job(request.name .. ".lua"))
   worker.must(job:wait())
   append(worker, worker.topic(request.name), request.orders)
   local has_retried = request.shortage and run_in_shortage(job, request)
@@ -124,7 +123,6 @@ steps.cached_job = {
     }
   end,
   run = function(world, step)
-    if not world:has_release "0.5.0" then return "skipped" end
     local name, kind = "cached_" .. (step.kind or "tables"), KINDS[step.kind or "tables"]
     disk.write(world:path(name .. ".lua"), SCRIPT:format(name, tostring(kind.exactly_once),
       tostring(kind.checkpoint), step.commit_every or 2))
@@ -133,7 +131,6 @@ steps.cached_job = {
     world:call(RUNNER, "add_orders", { name = name, orders = new_orders(world, orders, 2) })
     local result = world:call(RUNNER, "run_cached", {
       name = name, orders = new_orders(world, orders, step.count or 1),
-      by_file = world:has_release("0.6.0", RUNNER),
       shortage = step.shortage, failures = step.failures or 1,
     })
     if result.has_retried then world:count("events", "retries of a job with a cache") end

@@ -10,7 +10,7 @@ function remote.entry(worker, step)
   local state = handles.open(worker, step)
   worker.must(state:update())
   local value, offset = state:entry(step.key)
-  local record = state.record and state:record(step.key) -- An older release has no such method.
+  local record = state:record(step.key)
   return { value = handles.decode(value), offset = offset or false,
     partition = record and record.partition }
 end

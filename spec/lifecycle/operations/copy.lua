@@ -10,8 +10,7 @@ local steps = {}
 local function has_obstacle(world, copy, topic)
   if copy.id ~= topic.id or copy.restores ~= world.restores then return true end
   -- A first run that is killed early leaves an empty target, which might be the user's own.
-  local may_grow = copy.has_finished and world:has_release "0.3.0"
-  if copy.partitions < topic.partitions and not may_grow then return true end
+  if copy.partitions < topic.partitions and not copy.has_finished then return true end
   return copy.started and model.unread(topic, copy.read).records
 end
 

@@ -72,7 +72,6 @@ steps.declared_job = {
     }
   end,
   run = function(world, step)
-    if not world:has_release("0.6.0", step.process) then return "skipped" end
     world.stored.sales = world.stored.sales or { schema = 1 }
     local sales, keys = world.stored.sales, {}
     for i = 1, step.count or 1 do keys[i] = draw.KEYS[(#sales + i) % 2 + 1] end

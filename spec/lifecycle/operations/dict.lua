@@ -100,7 +100,6 @@ steps.dict = {
     }
   end,
   run = function(world, step)
-    if not world:has_release "0.3.0" then return "skipped" end
     step.method, step.hours, step.number = step.method or "set", step.hours or 0, world:unique()
     world.stored.dict = world.stored.dict or {}
     local entries, other = world.stored.dict, 3 - step.process

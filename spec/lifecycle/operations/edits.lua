@@ -134,7 +134,6 @@ steps.edited_job = {
     return { count = r:int(1, 4), process = draw.process(r), edit = r:pick(EDITS) }
   end,
   run = function(world, step)
-    if not world:has_release("0.7.0", step.process) then return "skipped" end
     local job = world.stored.edited
       or { schema = 1, inputs = 1, start = 0, first = 0, position = 0, log_end = 0 }
     world.stored.edited = job

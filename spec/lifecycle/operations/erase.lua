@@ -23,7 +23,6 @@ steps.erase = {
   end,
   run = function(world, step, topic)
     if step.unknown then step.key = "unknown" end
-    step.as_hex = step.as_hex and world:has_release "0.4.0" or nil
     local old, done = model.values(topic)[step.key]
     jobs.erasing(world, topic, step.key)
     if step.command then

@@ -21,7 +21,7 @@ end
 
 local function is_usable(world, step, topic)
   if step.process == draw.SYSTEM_CLOCK then step.process = 1 end
-  return world:has_release "0.3.0" and not handles.justified(world, step, topic).raised
+  return not handles.justified(world, step, topic).raised
 end
 
 function remote.write_with_ttl(worker, step)
@@ -58,7 +58,6 @@ steps.put_with_ttl = {
   run = function(world, step, topic)
     if not is_usable(world, step, topic) then return "skipped" end
     set_expiry(world, topic, false)
-    if not world:has_release "0.4.0" then step.headers = nil end
     local ttl = not step.forever and DECADES + world:unique() or nil
     write(world, step, topic, step.add and "add" or "put", ttl)
   end,
@@ -84,7 +83,6 @@ steps.read_at_deadline = {
     local winners = model.winners(topic.records)
     local _, any = next(winners)
     local deadline = (winners[step.key] or any or {}).deadline or world.now + 2 * DECADES
-    if not world:has_release "0.3.0" then return "skipped" end
     local kind = step.shared and "shared" or "snapshot"
     for now = deadline - 1, deadline do
       local expected = model.values(topic)
@@ -155,7 +153,6 @@ steps.incr = {
     })
   end,
   run = function(world, step)
-    if not world:has_release "0.3.0" then return "skipped" end
     world.stored.counters = world.stored.counters or {}
     local counter = world.stored.counters[step.key] or { least = 0, most = 0 }
     world.stored.counters[step.key], counter.most = counter, counter.most + 1

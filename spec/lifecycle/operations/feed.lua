@@ -40,7 +40,6 @@ steps.feed = {
     }
   end,
   run = function(world, step, topic)
-    if not world:has_release "0.3.0" then return "skipped" end
     local request = model.copy(step)
     request.topic_id = topic.id
     for name, copy in pairs(world:call(step.process, "feed", request)) do
@@ -84,7 +83,7 @@ steps.heartbeat = {
     return { shared = r:chance(0.6) or nil, process = r:int(1, 2), ms = r:int(1, 2) }
   end,
   run = function(world, step)
-    if not world:has_release "0.4.0" or step.process == draw.SYSTEM_CLOCK then return "skipped" end
+    if step.process == draw.SYSTEM_CLOCK then return "skipped" end
     world:call(1, "first_heartbeat", step)
     world.now = world.now + step.ms
     world:call(step.process, "next_heartbeat", step)
@@ -109,7 +108,6 @@ steps.reboot = {
   weight = 1,
   draw = function(r) return { topic = draw.topic(r), readonly = r:chance(0.3) or nil } end,
   run = function(world, step, topic)
-    if not world:has_release "0.3.0" then return "skipped" end
     world:call(1, "reopen", { topic = step.topic })
     for id = 2, draw.SYSTEM_CLOCK do world:perform { op = "close", process = id } end
     world:call(1, "reopen", { topic = step.topic })

@@ -12,7 +12,6 @@ local function now() return require("sediment.core").monotonic_ms() end
 
 --- Returns the table's contents once they are as expected, or after a while.
 function remote.follow(worker, step)
-  if not require("sediment").now then return {} end -- An older release has no schedulers.
   require("sediment.scheduler.poller").fallback_ms = 50
   local name = ("%s %s %s"):format(step.topic, tostring(step.shared), tostring(step.readonly))
   worker.tables[name] = worker.tables[name] or {

@@ -16,8 +16,6 @@ steps.get_by_format = {
   weight = 1,
   draw = function(r) return draw.keyed(r, {}) end,
   run = function(world, step, topic)
-    local file = io.open(world.tree .. "/lua/sediment/command/keys/naming.lua")
-    if not (file and file:close()) then return "skipped" end
     local process = world:start {
       world:executable(), "get", topic.name, to_hex(step.key), "--store=store",
       "--key-format=hex", "--value-format=hex",

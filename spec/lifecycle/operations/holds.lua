@@ -67,7 +67,6 @@ steps.queue = {
     }
   end,
   run = function(world, step)
-    if not world:has_release "0.3.0" then return "skipped" end
     world.stored.queue = world.stored.queue or { first = {}, second = {} } -- the unread jobs
     local queue = world.stored.queue
     for _, job in ipairs(world:call(step.process, "enqueue", step)) do
@@ -119,7 +118,6 @@ steps.lapse = {
   weight = 1,
   draw = function(r) return { process = draw.process(r) } end,
   run = function(world, step)
-    if not world:has_release("0.6.0", step.process) then return "skipped" end
     local kept = world:call(step.process, "lapse")
     if not kept.unread then fault "a kv removed a tombstone that a group had not read" end
     if kept.overdue then fault "a kv kept an unread tombstone for more than eight days" end

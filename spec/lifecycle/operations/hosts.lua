@@ -100,7 +100,6 @@ steps.write_at_once = {
     })
   end,
   run = function(world, step, topic)
-    if not world:has_release "0.4.0" then return "skipped" end
     step.table, step.other = "scheduled", step.key == "k1" and "k2" or "k1"
     step.put, step.transacted, step.events = world:new_value(), world:new_value(), {}
     for i = 1, #(step.appends or "") do step.events[i] = world:new_value() end

@@ -181,7 +181,6 @@ local CHOICES = { from = "--from=earliest", keep = "--keep-state" }
 --- `choice` is the operator's answer if the previous run stopped. `while_running(process)` must
 --- make a following job exit.
 local function run(world, step, while_running)
-  step.precious = step.precious and world:has_release "0.3.0"
   local job = job_of(world, step)
   edit(world, job, step)
   job.ids = job.ids or input_ids(world, job)
@@ -191,8 +190,7 @@ local function run(world, step, while_running)
   job.may_reset = job.may_reset or reset or may_rebuild
   job.kept = job.kept or choice == "keep"
   local words = { "run", job.name .. ".lua", "--store", "store", CHOICES[choice] }
-  local stands_by = step.standby and not choice and world:has_release "0.7.0"
-  if stands_by then words[#words + 1] = "--standby" end
+  if step.standby and not choice then words[#words + 1] = "--standby" end
   if while_running then words[#words + 1] = "--follow" end
   local process = world:start_reader(words, step)
   if while_running then while_running(process) end
@@ -210,7 +208,7 @@ local function run(world, step, while_running)
   if must_warn and not errors:gsub("[^\n]*gained partitions[^\n]*", ""):find "warning" then
     fault("the job did not warn about records that expired unread: %s", errors)
   end
-  if world:has_release "0.4.0" and not while_running then check_growth(world, job, errors) end
+  if not while_running then check_growth(world, job, errors) end
   note_success(world, job, state)
 end
 

@@ -39,7 +39,7 @@ steps.edit_json = {
     world:call(step.process, "append", { topic = topic.name, key = step.key, text = text })
     world:observe(topic, handles.allow(world, step, original))
     if model.values(topic)[step.key] ~= original then return end -- A later timestamp hides it.
-    step.shifts = step.member == "decimals" and world:has_release "0.4.0" or nil
+    step.shifts = step.member == "decimals" or nil
     if step.shifts then member = member:gsub("%[1,", "[") end
     -- `put` may reject a value that it cannot write back unchanged.
     text = handles.call(world, step, topic, "edit", { raised = step.member == "integer" })

@@ -11,11 +11,6 @@ function remote.get_without_update(worker, step)
   return { value = handles.decode(handles.open(worker, step):get(step.key)) }
 end
 
-local function has_commands(world)
-  local file = io.open(world.tree .. "/lua/sediment/command/keys/put.lua")
-  return file and file:close()
-end
-
 local function open_reader(world, step, topic)
   world:perform { op = "read", topic = topic.name, process = step.process, table = "shared" }
   return { topic = topic.name, process = step.process, table = "shared", key = step.key }
@@ -69,7 +64,6 @@ end
 steps.write_by_command = {
   weight = 2, draw = draw_step,
   run = function(world, step, topic)
-    if not has_commands(world) then return "skipped" end
     write(world, step, topic, not step.tombstone and world:new_value() or nil)
   end,
 }
@@ -78,7 +72,6 @@ steps.load_file = {
   weight = 1,
   draw = function(r) return draw.keyed(r, { crash = draw.crash(r, 10) }) end,
   run = function(world, step, topic)
-    if not world:command_has_release "0.9.0" then return "skipped" end
     step = model.copy(step)
     step.loads = true
     write(world, step, topic, world:new_value())
@@ -89,7 +82,6 @@ steps.produce_beside_reader = {
   weight = 1,
   draw = function(r) return draw.keyed(r, { tombstone = r:chance(0.4) or nil }) end,
   run = function(world, step, topic)
-    if not has_commands(world) then return "skipped" end
     local reader = open_reader(world, step, topic)
     world:perform { op = "produce", topic = topic.name, key = step.key, tombstone = step.tombstone }
     check_reader(world, reader, topic)

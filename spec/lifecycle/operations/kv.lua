@@ -57,7 +57,6 @@ steps.kv = {
     }
   end,
   run = function(world, step, topic)
-    if not world:has_release "0.4.0" then return "skipped" end
     if not read(world, step, topic, step.process) or step.readonly or not step.write then return end
     step.table, step.value = "kv", step.write == "put" and world:new_value() or nil
     world:call(step.process, "kv_write", step)

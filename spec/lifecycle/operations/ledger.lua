@@ -114,7 +114,6 @@ steps.ledger = {
     }
   end,
   run = function(world, step)
-    if not world:has_release "0.3.0" then return "skipped" end
     world.stored.payments = world.stored.payments or {}
     local payments = world.stored.payments
     pay(world, step, payments)

@@ -64,7 +64,6 @@ end
 steps.get_from_table = {
   weight = 2, draw = draw_step,
   run = function(world, step, topic)
-    if not world:has_release "0.3.0" then return "skipped" end
     prepare(world, step, "shared")
     local text, errors = command(world, topic, "get", step.key, not model.values(topic)[step.key])
     model.check_key(topic, "sediment get", step.key, model.decode(text))
@@ -80,7 +79,6 @@ steps.dump_prefix = {
     return step
   end,
   run = function(world, step, topic)
-    if not world:has_release "0.3.0" then return "skipped" end
     prepare(world, step, "ordered")
     local prefix, values, expected, last = step.prefix or "k", {}, {}, ""
     for line in command(world, topic, "dump", "--prefix=" .. prefix):gmatch "[^\n]+" do

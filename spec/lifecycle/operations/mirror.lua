@@ -58,7 +58,6 @@ end
 
 --- `catch_up(justified)` returns true, or nil and "killed" or the kind of failure.
 local function run(world, topic, path, catch_up)
-  if not world:has_release "0.3.0" then return "skipped" end
   local mirror = world.outside[path]
     or { restores = world.restores, any_timestamp = topic.any_timestamp }
   world.outside[path] = mirror
@@ -105,7 +104,7 @@ steps.mirror = {
     return run(world, topic, path, function(justified)
       local done, why = world:finish_command(world:start_reader(arguments, step), justified)
       world.outside[path].exists = world.outside[path].exists or done ~= nil
-      if done and step.peer and world:has_release "0.4.0" then exchange(world, topic, path) end
+      if done and step.peer then exchange(world, topic, path) end
       return done, why
     end)
   end,

@@ -32,7 +32,6 @@ steps.mirrored_windows = {
     return { process = draw.process(r), crash = r:chance(0.5) and r:int(1, 14000) or nil }
   end,
   run = function(world, step)
-    if not world:has_release("0.7.0", step.process) then return "skipped" end
     local count, closed = world.stored.fetched or 0, 0
     world:call(step.process, "fetch_partition", count)
     world.stored.fetched = count + 1

@@ -42,15 +42,11 @@ steps.new_group = {
   end,
   run = function(world, step)
     if not world:call(step.process, "purge_for_new_group") then return "skipped" end
-    local group, has_fact = "new" .. world:unique(), true
+    local group = "new" .. world:unique()
     local readers = { step.process, step.second or 1, step.third or 1 }
     for i, key in ipairs { "a", "b", "c" } do
-      -- Release 0.8.0 neither saves nor reads the floor under which the group began.
-      has_fact = has_fact and world:has_release("0.9.0", readers[i])
-      local expected = (i == 1 or has_fact) and key or "resync"
       local found = world:call(readers[i], "read_as_new_group", group)
-      if found ~= expected then fault("a new group got %s, not %s", found, expected) end
-      if found == "resync" then return end
+      if found ~= key then fault("a new group got %s, not %s", found, key) end
     end
   end,
 }

@@ -2,7 +2,6 @@
 -- all other steps act on it between these. A record ends as a write of tx:ack or a dead letter.
 local draw = require "lifecycle.draw"
 local fault = require "lifecycle.fault"
-local lfs = require "lfs"
 local model = require "lifecycle.model"
 
 local steps, remote = {}, {}
@@ -149,7 +148,6 @@ end
 ---   ended     it is in the output or a dead letter
 --- `may_lose` is set once the queue has a reason to report lost records.
 local function queue_model(world)
-  if not lfs.attributes(world.tree .. "/lua/sediment/queue") then return nil end
   world.stored.tasks = world.stored.tasks or { records = {} }
   return world.stored.tasks
 end
@@ -221,12 +219,11 @@ steps.tasks = {
   end,
   run = function(world, step)
     local tasks = queue_model(world)
-    if not tasks then return "skipped" end
     tasks.latest = math.max(tasks.latest or 0, world.latest, world:time())
     add(world, tasks, step)
     check(world, tasks, (world:call(step.process, "work_on_tasks", step, nil, step.crash)))
     if step.fail then check(world, tasks, world:call(step.process, "fail_tasks")) end
-    if step.cancel and world:has_release("0.7.0", step.process) then cancel_letter(world, step) end
+    if step.cancel then cancel_letter(world, step) end
     if step.drain then drain(world, tasks) end
   end,
 }

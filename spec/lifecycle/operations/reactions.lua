@@ -57,7 +57,6 @@ steps.reactions = {
     }
   end,
   run = function(world, step)
-    if not world:has_release "0.4.0" then return "skipped" end
     local kinds = step.records or "f"
     local all = (world.stored.triggers or "") .. kinds
     world.stored.triggers = all

@@ -132,7 +132,6 @@ steps.reminders = {
     }
   end,
   run = function(world, step)
-    if not world:has_release "0.6.0" then return "skipped" end
     world.stored.reminders = world.stored.reminders or { values = {}, latest = 0 }
     local reminders = world.stored.reminders
     reminders.latest = math.max(reminders.latest, world.latest, world:time())

@@ -98,7 +98,6 @@ steps.consume = {
     }
   end,
   run = function(world, step, topic)
-    if not world:has_release "0.3.0" then return "skipped" end
     step.topic_id = topic.id
     local justified = { resync = topic.compact and #topic.removed > 0 }
     local result = world:call(step.process, "consume", step, justified)

@@ -38,10 +38,9 @@ steps.row_mirror = {
     return { changes = r:int(1, 30), crash = draw.crash(r, 15), compact = r:chance(0.3) or nil }
   end,
   run = function(world, step)
-    if not world:has_release "0.4.0" then return "skipped" end
     local database = world.outside.database or Database.new(Connector.new(), 7919)
     world.outside.database, database.truncates, database.connector.count = database, true, 2
-    database.rereads = world:has_release "0.6.0"
+    database.rereads = true
     -- This process does not load the product, and a custom partitioner is the harder case.
     function database.connector.place(_, key, count)
       return tonumber(key:match "(%d+)}}$") % count

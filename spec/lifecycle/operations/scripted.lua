@@ -70,8 +70,6 @@ steps.scripted = {
     return { process = draw.process(r), second = draw.process(r), days = r:int(0, 2) }
   end,
   run = function(world, step)
-    -- Release 0.8.0 may set the default, but it neither marks a kv nor spares one.
-    if not world:has_release("0.9.0", step.process or 1) then return "skipped" end
     local path = "scripted" .. world:unique()
     world:call(step.process, "fill_scripted", path)
     world:call(step.second, "set_default_script", path)

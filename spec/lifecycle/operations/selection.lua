@@ -57,7 +57,6 @@ steps.select = {
   weight = 2,
   draw = function(r) return draw.keyed(r, { readonly = r:chance(0.3) or nil }) end,
   run = function(world, step, topic)
-    if not world:has_release("0.9.0", step.process) then return "skipped" end
     local found = world:call(step.process, "select", step)
     check(topic, "a reverse read", found.pages)
     check(topic, "a reverse read of a key", found.own_pages, step.key)

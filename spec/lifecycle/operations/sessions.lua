@@ -10,7 +10,6 @@ local function define_step(name)
     weight = 1,
     draw = function(r) return { process = draw.process(r), count = r:int(1, 3) } end,
     run = function(world, step)
-      if not world:has_release "0.6.0" then return "skipped" end
       local count = step.count or 1
       local found = world:call(step.process, name, { id = world:unique(), count = count }).count
       if found ~= count then fault("%s counts %s, not %s", name, found, count) end

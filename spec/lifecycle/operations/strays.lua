@@ -51,7 +51,6 @@ steps.stray_polls = {
     }
   end,
   run = function(world, step)
-    if not world:has_release "0.4.0" then return "skipped" end
     step.id = world:unique()
     local result = world:call(step.process, "count_strays", step, nil, step.crash)
     if result and (result.count ~= result.offset or result.count ~= (step.pollers or 2)) then

@@ -1,5 +1,5 @@
 -- A job whose on_done replaces a summary row. After the loss of its other table it must start again
--- by itself, unless another program has written that row or release 0.7.0 has run the job.
+-- by itself, unless another program has written that row.
 local Services = require "lifecycle.services"
 local draw = require "lifecycle.draw"
 local fault = require "lifecycle.fault"
@@ -33,18 +33,16 @@ steps.summary_job = {
     return { process = draw.process(r), event = event }
   end,
   run = function(world, step)
-    if not world:has_release("0.7.0", step.process) then return "skipped" end
-    local is_current = world:has_release("0.8.0", step.process)
     local job = world.stored.summary or { total = 0, is_known = true }
     local event = job.total > 0 and step.event or "none"
     world.stored.summary, job.total = job, job.total + 1
-    job.is_known = job.is_known and is_current and event ~= "other_writer"
+    job.is_known = job.is_known and event ~= "other_writer"
     world:call(step.process, "prepare_summary", { event = event })
     local must_stop = event == "lost_table" and not job.is_known
     if must_stop then
       local _, code = world:call(step.process, "run_summary", {}, { policy = true })
       if not code then fault "the job has started again around a row that it does not know" end
-      job.is_known = is_current
+      job.is_known = true
     end
     world:call(step.process, "run_summary", { from = must_stop and "earliest" or nil })
     local total = world:read_store("store").summary_row.values.total

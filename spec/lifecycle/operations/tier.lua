@@ -91,7 +91,7 @@ end
 steps.rival_claim = {
   weight = 2, draw = draw_step,
   run = function(world, step, topic)
-    if not topic.tiered or not world:has_release "0.3.0" then return "skipped" end
+    if not topic.tiered then return "skipped" end
     upload(world, step)
     world:remove "rival"
     if not world:command({ "backup", "rival", "--store", "store" }, world.crashed) then return end
@@ -110,7 +110,7 @@ steps.rival_claim = {
 steps.rehearsal = {
   weight = 2, draw = draw_step,
   run = function(world, step, topic)
-    if not topic.tiered or not world:has_release "0.3.0" then return "skipped" end
+    if not topic.tiered then return "skipped" end
     upload(world, step)
     world:remove "rival"
     world:command { "restore", url_of(world), "rival" }

@@ -52,7 +52,7 @@ steps.create = {
   run = function(world, step)
     local config, replaced = config_of(step), world.stored.topics[step.topic]
     if replaced then jobs.recreating(world, replaced) end
-    config.partitioner = world:has_release "0.3.0" and step.partitioner or nil
+    config.partitioner = step.partitioner
     world:call(step.process, "create", { name = step.topic, config = config })
     local topic = model.new {
       name = step.topic, id = world:unique(), partitions = config.partitions,
@@ -82,7 +82,6 @@ steps.add_partitions = {
     end
     local declaration = { name = topic.name, partitions = topic.partitions }
     topic.partitions, topic.counts[#topic.counts + 1] = count, count
-    if not world:has_release("0.7.0", step.process) then return end
     -- A program that restarts still declares the earlier number.
     local found = world:call(step.process, "declare", declaration)
     if found ~= count then fault("a declared topic has %d partitions, not %d", found, count) end

@@ -53,8 +53,7 @@ steps.transaction = {
     })
   end,
   run = function(world, step, topic)
-    local is_usable = world:has_release "0.3.0" and not handles.justified(world, step, topic).raised
-    if not is_usable then return "skipped" end
+    if handles.justified(world, step, topic).raised then return "skipped" end
     step.writes = { [step.other or step.key] = not step.deletes and world:new_value() }
     step.writes[step.key] = world:new_value()
     local before = model.values(topic)[step.key]
@@ -109,7 +108,6 @@ steps.settle_hold = {
     })
   end,
   run = function(world, step)
-    if not world:has_release "0.4.0" then return "skipped" end
     if step.process == draw.SYSTEM_CLOCK then step.process = 1 end
     step.seat = world:new_value():sub(1, 20)
     local result = world:call(step.process, "settle_hold", step, nil, step.crash)
@@ -150,7 +148,6 @@ steps.redeem = {
     })
   end,
   run = function(world, step)
-    if not world:has_release "0.4.0" then return "skipped" end
     step.voucher = world:new_value():sub(1, 20)
     local result = world:call(step.process, "redeem", step, nil, step.crash)
     local expected = step.deletes and "missing" or "redeemed"

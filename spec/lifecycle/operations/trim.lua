@@ -29,7 +29,7 @@ steps.trim = {
     }
   end,
   run = function(world, step, topic)
-    if #topic.records == 0 or not world:command_has_release "0.9.0" then return "skipped" end
+    if #topic.records == 0 then return "skipped" end
     local position, before = position_of(step, topic)
     local words = { "trim", topic.name, "--store", "store", "--before" }
     for _, word in ipairs(position) do words[#words + 1] = word end

@@ -184,7 +184,6 @@ end
 steps.serve = {
   weight = 2, creates = true, draw = draw_events,
   run = function(world, step)
-    if not world:has_release "0.4.0" then return "skipped" end
     add_events(world, step)
     serve(world, { before = step.before })
   end,
@@ -199,7 +198,6 @@ steps.disturb = {
     return step
   end,
   run = function(world, step)
-    if not world:has_release "0.4.0" then return "skipped" end
     add_events(world, step)
     local kind, turns = step.kind or "disk", step.turns or 150
     local report = serve(world, { before = step.before, disturbance = kind, turns = turns })
@@ -225,17 +223,12 @@ steps.take_over = {
     return step
   end,
   run = function(world, step)
-    if not world:has_release "0.5.0" then return "skipped" end
     add_events(world, {})
     serve(world, { before = step.before })
     add_events(world, step)
     serve_both(world, 0) -- Otherwise the first would be done before the second has started.
     serve_both(world, step.before)
     local workers = world.workers
-    if workers[HOST].is_old ~= workers[SUCCESSOR].is_old then
-      world:count("events", "takeovers " .. (workers[HOST].is_old and "from" or "by")
-        .. " the last release")
-    end
     if step.kill then
       world:kill(HOST)
     else
@@ -250,7 +243,6 @@ steps.take_over = {
 steps.heal = {
   weight = 0, creates = true, draw = function() return {} end,
   run = function(world)
-    if not world:has_release "0.4.0" then return "skipped" end
     add_events(world, {})
     heal_services(world)
     for _, name in ipairs(script.sorted_keys(world.performed)) do

@@ -101,7 +101,7 @@ local function compact_and_check(world, step, topic, judged, siblings)
 end
 
 --- With `moves`, the key is first written before and after partitions are added. A script that
---- reads values and deletes nothing stays in effect, unless the last release would have to run it.
+--- reads values and deletes nothing stays in effect.
 steps.value_policy = {
   weight = 3,
   draw = function(r)
@@ -111,7 +111,7 @@ steps.value_policy = {
     })
   end,
   run = function(world, step, topic)
-    if not topic.compact or not world:has_release("0.9.0", step.process) then return "skipped" end
+    if not topic.compact then return "skipped" end
     for _, op in ipairs(step.moves and { "append", "add_partitions", "append" } or {}) do
       world:perform { op = op, topic = topic.name, key = step.key, process = step.process }
     end
@@ -122,8 +122,7 @@ steps.value_policy = {
     local request = { topic = topic.name, key = step.key, value = judged.value, reach = step.reach }
     world:call(step.process, "set_value_policy", request)
     local is_kept = compact_and_check(world, step, topic, judged, siblings)
-    local setter = world:has_release "0.9.0" and "set_value_policy" or "set_policy"
-    world:call(step.process, setter, { topic = topic.name })
+    world:call(step.process, "set_value_policy", { topic = topic.name })
     -- The partition is reported as uncleanable until a compaction succeeds.
     if is_kept then world:perform { op = "compact", topic = topic.name, process = step.process } end
   end,

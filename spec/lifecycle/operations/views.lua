@@ -1,5 +1,5 @@
 -- Views of the topics that all other steps change. Their script is edited between runs, and their
--- job is killed, or stays open during other steps. In a mixed history, both releases run it.
+-- job is killed, or stays open during other steps.
 local disk = require "disk"
 local draw = require "lifecycle.draw"
 local fault = require "lifecycle.fault"
@@ -153,33 +153,26 @@ local function check(world, script, process)
     local got, wanted = model.describe(found[name]), model.describe(values)
     if got ~= wanted then fault(name .. " has %s, not %s", got, wanted) end
   end
-  if world:worker(process).is_old then world:count("events", "views read by the last release") end
 end
 
--- The views have been built. Only a job of this release saves that it was so before a failed edit.
-local function check_ready(world, step, is_complete)
-  local reader = step.reader or 1
-  if not world:has_release("0.9.0", reader) then return end
-  if not (is_complete or world:has_release("0.9.0", step.process)) then return end
+local function check_ready(world, reader)
   local unready = world:call(reader, "unready_views")
   if unready ~= "" then fault("views that were built are not ready: %s", unready) end
   world:count("events", "ready views")
 end
 
--- Views stay ready once they have been built, except in a failed edit of 0.7.0.
+-- Views stay ready once they have been built.
 local function check_status(world, step, script, is_complete)
   local reader = step.reader or 1
-  if not world:has_release("0.8.0", reader) then return end
   local status = world:call(reader, "views_status", { group = "views" .. script.group })
-  local must_be_ready = is_complete or world:has_release("0.8.0", step.process)
-  local is_right = (status.ready or not must_be_ready) and status.complete == is_complete
+  local is_right = status.ready and status.complete == is_complete
     and status.has_failed ~= is_complete
   if not is_right or status.consistent_since and not is_complete then
     local what = is_complete and "complete views" or "the views of a failed edit"
     fault(what .. " are reported as %s", model.describe(status))
   end
   if status.consistent_since then world:count("events", "consistent views") end
-  check_ready(world, step, is_complete)
+  check_ready(world, reader)
 end
 
 -- ---- running the job ----
@@ -216,9 +209,6 @@ local function run(world, step, script, from, crash)
   if stats and not (stats.complete and stats.ready ~= false and stats.failing_rows == 0) then
     fault("the views are incomplete: %s", model.describe(stats))
   end
-  if stats and world:worker(step.process).is_old then
-    world:count("events", "views run by the last release")
-  end
   return stats
 end
 
@@ -242,9 +232,7 @@ end
 -- The edit comes before the job has read what other steps have done. It can compute no row, but
 -- must remove the deleted ones, also from the view of the view.
 local function fail_with_backlog(world, step, script, topic)
-  if not world:has_release("0.8.0", step.process) or can_lose_rows(world, step, script) then
-    return
-  end
+  if can_lose_rows(world, step, script) then return end
   run_typo(world, step, script)
   local found, values, all = world:call(step.process, "read_views"), model.values(topic), {}
   for i, key in ipairs(sorted_keys(found.view_joined)) do
@@ -264,7 +252,7 @@ local function edit_script(world, step, topic)
   -- The same remainder leaves the script's own text unchanged.
   if step.edit == "module" then script.suffix = script.suffix + 3 end
   if step.edit == "kind" then script.kind = KINDS[world:unique() % #KINDS + 1] end
-  local decimals = world:has_release "0.8.0" and step.decimals
+  local decimals = step.decimals
   script.more = decimals and NEW_FORMS:format(decimals + script.suffix % 3) or ""
   script.ending = decimals and ("require %q"):format(MODULE) or script.suffix
   world.outside.views = script
@@ -282,7 +270,6 @@ steps.views = {
     })
   end,
   run = function(world, step, topic)
-    if not world:has_release("0.7.0", step.process) then return "skipped" end
     local script = edit_script(world, step, topic)
     if world.stored.has_views and (step.edit == "lost_view" or step.edit == "outside_put") then
       local request = { edit = step.edit, name = step.view or VIEWS[1], key = step.key }
