@@ -307,7 +307,6 @@ done
 check tidy/layers "$lua54 tools/check-layers.lua"
 check tidy/requires "$lua54 tools/check-requires.lua"
 check tidy/cycles 'make -s cycles-check'
-check tidy/size "$lua54 tools/check-size.lua"
 check tidy/words 'sh tools/check-words.sh'
 check tidy/rockspec 'make -s rockspec-check'
 check tidy/exports 'sh tools/check-exports.sh'

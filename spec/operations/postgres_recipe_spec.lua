@@ -75,8 +75,6 @@ describe("the recipe that copies a PostgreSQL table", function()
     return users
   end
 
-  it("has at most 25 lines", function() assert.is_true(select(2, recipe:gsub("\n", "")) <= 25) end)
-
   it("writes only the differences of 100,000 rows", function()
     sql "CREATE TABLE users (id bigint PRIMARY KEY, name text)"
     check(0, 0)

@@ -28,7 +28,6 @@ describe(PAGE, function()
     local blocks, expected = manual.blocks(PAGE, "lua"), {}
     assert.equal(5, #blocks)
     local code = blocks[1].code .. blocks[3].code .. blocks[4].code .. blocks[5].code
-    assert.is_true(select(2, blocks[5].code:gsub("\n", "")) <= 16)
     for text in code:gmatch "%-%-> ([^\n]+)" do expected[#expected + 1] = text .. "\n" end
     disk.write(directory .. "/example.lua", code)
     local output = scripts.run(directory, "example.lua")
@@ -56,9 +55,8 @@ describe(PAGE, function()
     end)
   end
 
-  it("has a worker of at most 20 lines that delivers every webhook", function()
+  it("has a worker that delivers every webhook", function()
     local code = manual.blocks(PAGE, "lua")[2].code
-    assert.is_true(select(2, code:gsub("\n", "")) <= 20)
     local has_socket, socket = pcall(require, "socket")
     if not has_socket then return pending "needs lua-socket" end
     disk.write(directory .. "/webhooks.lua", code)

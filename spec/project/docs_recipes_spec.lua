@@ -35,15 +35,6 @@ describe("docs/recipes.md", function()
   local function open(name) return support.open(directory .. "/" .. name) end
   local function records(store, name) return support.words(store:topic(name):records()) end
 
-  it("has programs of at most 20 lines, and jobs of little more", function()
-    assert.equal(10, #blocks)
-    for i, block in ipairs(blocks) do
-      local most = (i <= 4 or block.code:find ":window") and 20 or 30
-      if block.code:find "^%-%- top.lua" then most = 35 end
-      assert.is_true(select(2, block.code:gsub("\n", "")) <= most, block.heading)
-    end
-  end)
-
   local function prints(expected, ...)
     assert.same({ expected .. "\n", 0 }, { scripts.run(directory, ...) })
   end

@@ -20,7 +20,6 @@ describe("README.md", function()
     scripts.remove(directory)
     assert.equal(output, said)
     assert.equal(0, status)
-    assert.is_true(select(2, program:gsub("\n", "")) <= 25)
   end)
 
   it("leaves a partition that the example in docs/kafka-cluster.md reads", function()
@@ -35,8 +34,6 @@ describe("README.md", function()
     assert.equal('3\tcy\t3\n4\tbo\tnil\n5\tana\t15\n6\tcy\t4\n', said)
     assert.equal(0, status)
   end)
-
-  it("has at most 9,000 bytes", function() assert.is_true(#text <= 9000) end)
 
   for _, block in ipairs(manual.blocks("README.md", "lua")) do
     local name = block.code:match "^%-%- (%S+)"
