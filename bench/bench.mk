@@ -2,7 +2,8 @@
 
 .PHONY: bench
 
-commit_of = $(foreach v,$(1),$(shell sed -n 's/^$(v) //p' tools/releases.txt))
+LAST_RELEASE = $(word 1,$(shell tail -n 1 tools/releases.txt))
+LAST_COMMIT  = $(word 2,$(shell tail -n 1 tools/releases.txt))
 
 build/bench/figures: bench/kafka_cleaner.c
 build/bench/stalls: private LDLIBS += -Wl,--wrap=fsync -Wl,--wrap=fdatasync
@@ -105,15 +106,14 @@ bench-scale:  ## measure how each operation grows at ten times the size (ARGS="t
 	@eval "$$(sh tools/env.sh '$(LUA)')"; '$(LUA)' bench/scale.lua $(ARGS)
 
 .PHONY: bench-compare
-bench-compare:  ## compare append times with release 0.1.0 or a commit (BASE= ROUNDS=15)
+bench-compare:  ## compare append times with the last release or a commit (BASE= ROUNDS=15)
 	@sh tools/check-numbers.sh ROUNDS '$(ROUNDS)'
 	@sh tools/install-deps.sh build
 	@$(MAKE) $(PARALLEL) built
 	@CC='$(CC)' CFLAGS='$(CFLAGS)' LIBS='$(LDFLAGS) $(LDLIBS)' LUA54='$(LUA54)' LUAJIT='$(LUAJIT)' \
-	  sh bench/compare.sh '$(or $(BASE),$(call commit_of,0.1.0))' $(or $(ROUNDS),15)
+	  sh bench/compare.sh '$(or $(BASE),$(LAST_COMMIT))' $(or $(ROUNDS),15)
 
 .PHONY: bench-instructions instruction-probes
-LAST_RELEASE = $(shell tail -n 1 tools/releases.txt | cut -d ' ' -f 1)
 PROBES := build/bench/repeatable.so build/bench/5.4/probe.so build/bench/luajit/probe.so
 
 instruction-probes: $(PROBES)
@@ -122,7 +122,7 @@ instruction-probes: $(PROBES)
 bench-instructions:  ## count instructions, and fail at 5% above the last release (ONLY= BASE=)
 	@sh tools/install-deps.sh instructions
 	@$(MAKE) $(PARALLEL) built instruction-probes
-	@old=$$(sh tools/build-commit.sh '$(or $(BASE),$(call commit_of,$(LAST_RELEASE)))' '$(CFLAGS)') && \
+	@old=$$(sh tools/build-commit.sh '$(or $(BASE),$(LAST_COMMIT))' '$(CFLAGS)') && \
 	  '$(LUA54)' bench/instructions/init.lua '$(LUA54)' '$(LUAJIT)' \
 	    "$$old" '$(or $(BASE),$(LAST_RELEASE))' '$(ONLY)'
 
@@ -161,7 +161,7 @@ bench-applications:  ## compare whole programs with SQLite and LMDB (ONLY=totals
 	  LUA_PATH="bench/?.lua;$$LUA_PATH" LUA_CPATH="build/bench/$$(sh tools/lua-kind.sh "$$lua")/?.so;$$LUA_CPATH" \
 	  "$$lua" bench/applications/init.lua build/bench/data/applications $(or $(ROUNDS),3) '$(ONLY)') || exit 1; \
 	  "$$lua" bench/applications/live.lua build/bench/data/applications $(or $(ROUNDS),3) '$(ONLY)' \
-	    $(call commit_of,0.7.0) '$(CFLAGS)' || exit 1; done
+	    $(LAST_COMMIT) '$(CFLAGS)' || exit 1; done
 
 .PHONY: bench-space
 bench-space:  ## compare the disk space of a kv and of views with SQLite's (KEYS=50000)
@@ -180,13 +180,11 @@ bench-transactions:  ## compare transactions with SQLite and LMDB
 	@eval "$$(sh tools/env.sh '$(LUAJIT)')"; '$(LUAJIT)' bench/jobs.lua $(COUNT)
 
 .PHONY: bench-jobs
-bench-jobs:  ## compare jobs that keep their state in tables or windows with release 0.3.0
+bench-jobs:  ## compare jobs that keep their state in tables or windows
 	@sh tools/install-deps.sh build
 	@$(MAKE) $(PARALLEL) built
 	@mkdir -p build/bench/data
-	@release=$$(sh tools/build-commit.sh $(call commit_of,0.3.0) '$(CFLAGS)') && \
-	  eval "$$(sh tools/env.sh '$(LUAJIT)')" && \
-	  '$(LUAJIT)' bench/job_state.lua "$$release" $(ROUNDS)
+	@eval "$$(sh tools/env.sh '$(LUAJIT)')"; '$(LUAJIT)' bench/job_state.lua $(ROUNDS)
 
 .PHONY: bench-queue
 bench-queue:  ## compare the work queue with SQLite, and with Redis and beanstalkd if installed
@@ -196,13 +194,11 @@ bench-queue:  ## compare the work queue with SQLite, and with Redis and beanstal
 	@eval "$$(sh tools/env.sh '$(LUAJIT)')"; LUA_PATH="$${LUA_PATH%;;};bench/?.lua;;" OTHER_LUA='$(LUA54)' '$(LUAJIT)' bench/queue/init.lua $(ROUNDS)
 
 .PHONY: bench-wakeups
-bench-wakeups:  ## compare idle wake-ups, tailing delay and appends with release 0.2.0
+bench-wakeups:  ## measure idle wake-ups and the delay of a tailing reader
 	@sh tools/install-deps.sh bench
 	@$(MAKE) $(PARALLEL) built
-	@release=$$(sh tools/build-commit.sh $(call commit_of,0.2.0) '$(CFLAGS)') && \
-	  eval "$$(sh tools/env.sh '$(LUAJIT)')" && \
-	  LUA_PATH="spec/?.lua;spec/support/?.lua;$$LUA_PATH" '$(LUAJIT)' bench/wakeups/init.lua "$$release"
-	@$(MAKE) bench-compare BASE=$(call commit_of,0.2.0) ROUNDS=$(or $(ROUNDS),7)
+	@eval "$$(sh tools/env.sh '$(LUAJIT)')"; \
+	  LUA_PATH="spec/?.lua;spec/support/?.lua;$$LUA_PATH" '$(LUAJIT)' bench/wakeups/init.lua
 
 .PHONY: bench-changelogs
 bench-changelogs:  ## compare the decoders and Debezium's events with lua-cjson

@@ -47,7 +47,6 @@ compare C c 1
 compare 'Lua 5.4' lua "${LUA54:-lua5.4}"
 compare LuaJIT lua "${LUAJIT:-luajit}"
 for processes in 2 4 8; do compare "C, $processes processes" c $processes; done
-[ -d "$base/lua/sediment/transaction" ] || exit 0
 for lua in "${LUA54:-lua5.4}" "${LUAJIT:-luajit}"; do
     for write in put incr transaction; do
         for n in 1 4; do compare "$lua $write, partitions: $n" "$write $n" "$lua"; done

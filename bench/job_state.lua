@@ -1,15 +1,15 @@
 -- CPU time of jobs that keep their state in tables and windows. Every commit is durable.
---     luajit bench/job_state.lua CHECKOUT_OF_0.3.0 [ROUNDS]
+--     luajit bench/job_state.lua [ROUNDS]
 -- Each run is a process of `sediment run`, timed from the end of `init` to its last commit.
 local sediment = require "sediment"
 
 local RECORDS, KEYS, COMMITS = 600000, 1000, 100
-local release, rounds = assert(arg[1], "a checkout of 0.3.0 expected"), tonumber(arg[2] or "5")
+local rounds = tonumber(arg[1] or "5")
 local directory = assert(io.popen "mktemp -d build/bench/data/jobs.XXXXXX"):read "*l"
 
 local file = assert(io.open(directory .. "/job.lua", "w"))
-file:write [[local kind, input, name, is_new, coalesces = ...
-is_new, coalesces = is_new == "true", coalesces == "true" or nil
+file:write [[local kind, input, name, coalesces = ...
+coalesces = coalesces == "true" or nil
 local ZERO, counts, window, began, peak = { init = 0 }, nil, nil, nil, 0
 local function increment(count) return (count or 0) + 1 end
 local handlers = {
@@ -18,7 +18,7 @@ local handlers = {
   window = function(r) window:add(r.key, r, increment) end,
 }
 return {
-  topics = { input }, exactly_once = true, checkpoint = not is_new, on_record = handlers[kind],
+  topics = { input }, exactly_once = true, checkpoint = false, on_record = handlers[kind],
   commit_every = input ~= "hits" and 1000 or nil,
   init = function(_, store)
     local out = assert(store:topic(name, { cleanup_policy = "compact" }))
@@ -47,12 +47,12 @@ end
 
 -- Returns seconds, and megabytes of private memory.
 local runs = 0
-local function run(tree, kind, input, name, coalesces)
+local function run(kind, input, name, coalesces)
   runs = runs + 1
-  local command = "unset LUA_PATH LUA_CPATH; %s %s/bin/sediment run -q --store %s/store " ..
-    "--group g%d %s/job.lua %s %s %s %s %s 2>&1"
-  local pipe = assert(io.popen(command:format(arg[-1], tree, directory, runs, directory, kind,
-    input, name or ("counts" .. runs), tree == ".", coalesces)))
+  local command = "unset LUA_PATH LUA_CPATH; %s ./bin/sediment run -q --store %s/store " ..
+    "--group g%d %s/job.lua %s %s %s %s 2>&1"
+  local pipe = assert(io.popen(command:format(arg[-1], directory, runs, directory, kind,
+    input, name or ("counts" .. runs), coalesces)))
   local said = pipe:read "*a"
   pipe:close()
   local seconds, kilobytes = said:match "([%d.]+)\t(%d+)\n$"
@@ -63,8 +63,8 @@ end
 local function measure(cases)
   for round = 1, rounds do
     for _, case in ipairs(cases) do
-      local seconds, megabytes = run(case.tree or ".", case.kind, case.input or "hits", case.table,
-        not (case.tree or case.logs_all))
+      local seconds, megabytes = run(case.kind, case.input or "hits", case.table,
+        not case.logs_all)
       case[round], case.megabytes = seconds, math.max(megabytes, case.megabytes or 0)
     end
   end
@@ -88,12 +88,10 @@ with_store(function(store)
   end
 end)
 measure {
-  { name = "count with get and put, 0.3.0", kind = "put", tree = release },
-  { name = "  without a checkpoint", kind = "put", logs_all = true, against = 1 },
-  { name = "  and with coalesce", kind = "put", against = 1, target = "(target 0.4x)" },
-  { name = "count with incr, 0.3.0", kind = "incr", tree = release },
-  { name = "  without a checkpoint, with coalesce", kind = "incr", against = 4 },
-  { name = "windows of 60 records, against get and put", kind = "window", against = 3,
+  { name = "count with get and put", kind = "put", logs_all = true },
+  { name = "  with coalesce", kind = "put", against = 1, target = "(target 0.4x)" },
+  { name = "count with incr and coalesce", kind = "incr", against = 1 },
+  { name = "windows of 60 records, against coalesced puts", kind = "window", against = 2,
     target = "(target 2x)" },
 }
 

@@ -37,6 +37,7 @@ run decoders N=3
 run changelogs
 run kafka N=1 LUA=lua5.4 DISTURBANCES=killed_leader
 run bench ARGS=W2 KEYS=1000 COUNT=10000 ROUNDS=1
+run bench-compare ROUNDS=1
 run bench-instructions
 run bench-space KEYS=2000
 run bench-scale ARGS=keys=20000

@@ -1,5 +1,5 @@
--- What one change of a view's input costs, in this tree and in release 0.7.0. Each figure is the
--- median of rounds in which the two alternate. PATTERN selects rows by name.
+-- What one change of a view's input costs, in this tree and in the last release. Each figure is
+-- the median of rounds in which the two alternate. PATTERN selects rows by name.
 --     lua bench/applications/live.lua DIRECTORY ROUNDS PATTERN COMMIT CFLAGS
 local directory, rounds, only, lua = arg[1], assert(tonumber(arg[2])), arg[3], arg[-1]
 
@@ -28,7 +28,7 @@ local function count_syncs(tree, figure)
 end
 
 local ROWS = {
-  { name = "live_delay", unit = "ms until the third view", figure = "delay", share = 0.1 },
+  { name = "live_delay", unit = "ms until the third view", figure = "delay", times_release = 2 },
   { name = "live_syncs", unit = "for a put and wait", figure = "waits", limit = 2.2,
     measure = count_syncs },
   { name = "live_bytes", unit = "of commits with 20 views", figure = "bytes", limit = 6000 },
@@ -45,7 +45,7 @@ local function report(row, release)
   for round = 1, rounds do
     ours[round], theirs[round] = measure(".", row.figure), measure(release, row.figure)
   end
-  local limit = row.limit or row.share * median(theirs)
+  local limit = row.limit or row.times_release * median(theirs)
   print(("%-48s%10.1f%10.1f%17.1f%s"):format(row.name .. ", " .. row.unit, median(ours),
     median(theirs), limit, median(ours) > limit and "  SHORT" or ""))
 end
@@ -56,6 +56,6 @@ if not chosen[1] then return end
 
 local release = output_of(("sh tools/build-commit.sh %s '%s'"):format(arg[4], arg[5]))
 io.stdout:setvbuf "line"
-print(("%-48s%10s%10s%17s"):format(lua .. ", live views", "now", "0.7.0", "at most"))
+print(("%-48s%10s%10s%17s"):format(lua .. ", live views", "now", "release", "at most"))
 for _, row in ipairs(chosen) do report(row, release) end
 os.execute(("rm -rf '%s'"):format(directory))

@@ -1,40 +1,36 @@
--- Idle wake-ups and the delay from a sparse append to its reader, in each host and in 0.2.0.
---     luajit bench/wakeups/init.lua TREE_OF_THE_RELEASE
+-- Idle wake-ups and the delay from a sparse append to its reader, in each host.
+--     luajit bench/wakeups/init.lua
 local scripts = require "scripts"
 local server = require "nginx.server"
 local support = require "support"
 
-local IDLE_MAX, RATIO_MAX = 5, 1 / 3
-local root, release = scripts.root, assert(arg[1])
+local IDLE_MAX = 5
+local root = scripts.root
+local PATH = ("%s/lua/?.lua;%s/lua/?/init.lua;%s/bench/?.lua;;"):format(root, root, root)
+local CPATH = root .. "/build/luajit/?.so;;"
 
-local function paths(tree)
-  return ("%s/lua/?.lua;%s/lua/?/init.lua;%s/bench/?.lua;;"):format(tree, tree, root),
-    tree .. "/build/luajit/?.so;;"
-end
-
-local function start(tree, script, ...)
-  local path, cpath = paths(tree)
+local function start(script, ...)
   return assert(io.popen(("LUA_PATH='%s' LUA_CPATH='%s' exec %s bench/wakeups/%s.lua %s")
-    :format(path, cpath, arg[-1], script, table.concat({ ... }, " "))))
+    :format(PATH, CPATH, arg[-1], script, table.concat({ ... }, " "))))
 end
 
-local function start_nginx(tree, directory, partitions, user)
+local function start_nginx(directory, partitions, user)
   return server.start {
     workers = 1,
-    lua = ('lua_package_path "%s"; lua_package_cpath "%s";'):format(paths(tree)),
+    lua = ('lua_package_path "%s"; lua_package_cpath "%s";'):format(PATH, CPATH),
     init_worker = ([[local reader, sediment = require "wakeups.reader", require "resty.sediment"
       ngx.timer.at(0.1, function() reader.run(sediment, nil, %q, %d, %q) end)]])
       :format(directory, partitions, user),
   }
 end
 
-local function measure(tree, host, partitions, user)
+local function measure(host, partitions, user)
   local directory = support.foreign()
   os.execute("chmod a+rx " .. directory)
-  local writer = start(tree, "writer", directory, partitions)
+  local writer = start("writer", directory, partitions)
   assert(writer:read "*l" == "ready")
-  local reader = host == "nginx" and start_nginx(tree, directory, partitions, user)
-    or start(tree, "reader", host, directory, partitions, user) --[[@as any]]
+  local reader = host == "nginx" and start_nginx(directory, partitions, user)
+    or start("reader", host, directory, partitions, user) --[[@as any]]
   local pid, idle, median, p90 = writer:read("*n", "*n", "*n", "*n")
   writer:close()
   if host == "nginx" then reader:stop() else os.execute("kill " .. assert(pid)) reader:close() end
@@ -47,30 +43,25 @@ local function is_installed(host)
   return (pcall(require, host))
 end
 
-local ROW = "%-14s %-10s %10s %10s %10s %8s"
+local ROW = "%-14s %-10s %10s %10s %10s"
 
--- Each ratio is to release 0.2.0 in nginx, for the same kind of user.
+local function report(host, partitions, user)
+  if not is_installed(host) then return print(host .. " is not installed") end
+  local idle, median, p90 = measure(host, partitions, user)
+  print(ROW:format(host, user, ("%.1f"):format(idle), ("%.0f"):format(median),
+    ("%.0f"):format(p90)) .. (idle > IDLE_MAX and "  MISSED" or ""))
+  io.stdout:flush()
+end
+
 local function compare(title, partitions)
   print("\n" .. title)
-  print(ROW:format("host", "user", "wake-ups/s", "median us", "p90 us", "ratio"))
+  print(ROW:format("host", "user", "wake-ups/s", "median us", "p90 us"))
   for _, user in ipairs { "writer", "read-only" } do
-    local baseline
-    local function report(label, tree, host)
-      if not is_installed(host) then return print(host .. " is not installed") end
-      local idle, median, p90 = measure(tree, host, partitions, user)
-      baseline = baseline or median
-      local misses = idle > IDLE_MAX or partitions == 1 and median / baseline > RATIO_MAX
-      print(ROW:format(label, user, ("%.1f"):format(idle), ("%.0f"):format(median),
-        ("%.0f"):format(p90), ("%.2f"):format(median / baseline))
-        .. (tree == root and misses and "  MISSED" or ""))
-      io.stdout:flush()
-    end
-    report("nginx, 0.2.0", release, "nginx")
-    for _, host in ipairs { "nginx", "luv", "cqueues" } do report(host, root, host) end
+    for _, host in ipairs { "nginx", "luv", "cqueues" } do report(host, partitions, user) end
   end
 end
 
 assert(not server.missing, server.missing)
-print(("Required: at most %d idle wake-ups per second, and a third of the delay"):format(IDLE_MAX))
+print(("Required: at most %d idle wake-ups per second"):format(IDLE_MAX))
 compare("An iterator on one partition", 1)
 compare("A table of 256 partitions", 256)

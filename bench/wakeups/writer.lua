@@ -1,4 +1,4 @@
--- The writing side of the wake-up benchmark. It may run on an older release.
+-- The writing side of the wake-up benchmark.
 --     luajit writer.lua DIRECTORY PARTITIONS
 -- Prints the idle wake-ups per second of the reader's process, and the median and p90 delay in µs.
 local core = require "sediment.core"

@@ -7,7 +7,7 @@
 ---@field beside? string the name of the row's floor, or of its plain call
 ---@field is_floor? boolean the work does not use Sediment
 ---@field is_cold? boolean the work is counted without a warm-up
----@field since? string the first version that has the call
+---@field since? string the first version that has the call, if the last release lacks it
 
 ---@type bench.Row[]
 local rows = {}
