@@ -1,8 +1,8 @@
--- Upgrades a loaded nginx from the last release to this tree and back, as docs/upgrading.md says.
+-- Upgrades a loaded nginx from this tree to another release of the same format, and back. The other
+-- release is a copy of this tree with its own version and interface number.
 -- It installs with `make install`. tools/debian/check.sh, which has a private /usr, instead names
 -- this tree's packages in ISOLATED_DEBS.
 local disk = require "disk"
-local releases = require "releases"
 local scripts = require "scripts"
 local sediment = require "sediment"
 local server = require "nginx.server"
@@ -26,26 +26,40 @@ local function await(what, is_reached)
   end
 end
 
+-- The copy includes the objects in build/, so make compiles only the file that is edited here.
+local function copy_as_next_release(copy)
+  shell("cp -a LICENSE Makefile *.md bin csrc docs examples lua tools '%s'", copy)
+  shell([[built=$(cat build/mode); cp -a --parents build/mode build/codecs "$built"/obj \
+    "$built"/lua.pack "$built"/5.* "$built"/luajit '%s']], copy)
+
+  local function replace(file, pattern, replacement)
+    local text, count = disk.read(copy .. file):gsub(pattern, replacement)
+    assert.equal(1, count, file .. ": " .. pattern)
+    disk.write(copy .. file, text)
+  end
+  replace("/csrc/lua/module.c", '"_VERSION", SDM_VERSION', '%0 "-next"')
+  replace("/csrc/lua/module.c", 'lua_setfield%(L, %-2, "interface"%);',
+    '%0 sdml_set_int(L, "interface", 1000);')
+  replace("/lua/sediment/init.lua", "local INTERFACE = %d+", "local INTERFACE = 1000")
+end
+
 -- Each returns the directories of the modules, and the commands that install the two releases.
-local function with_make(old, directory)
-  local make = "make -s -C '%s' install LUA=luajit PREFIX='" .. directory .. "prefix' %s"
+local function with_make(copy, directory)
+  local make = "make -s -C '%s' install LUA=luajit PREFIX='" .. directory .. "prefix'"
   return {
     share = directory .. "prefix/share", lib = directory .. "prefix/lib",
-    old = make:format(old, "CFLAGS=-O0 HAS_KAFKA="), new = make:format(scripts.root, ""),
+    this = make:format(scripts.root), next = make:format(copy),
   }
 end
 
-local function with_packages(old)
-  local copy = DEBS .. "/last"
-  if not disk.exists(copy) then
-    shell("cp -a '%s' '%s' && git archive %s LICENSE '*.md' docs examples | tar -x -C '%s'",
-      old, copy, releases.LAST, copy)
-    shell("cd '%s' && CFLAGS=-O0 sh tools/debian/build.sh debs --reuse", copy)
+local function with_packages(copy)
+  if not disk.exists(copy .. "/debs") then
+    shell("cd '%s' && sh tools/debian/build.sh debs --reuse", copy)
   end
   local dpkg = "cd '%s' && dpkg --no-triggers --force-unsafe-io -i lua-sediment*.deb sediment_*.deb"
   return {
     share = "/usr/share", lib = "/usr/lib/" .. shell "dpkg-architecture -qDEB_HOST_MULTIARCH",
-    old = dpkg:format(copy .. "/debs"), new = dpkg:format(DEBS),
+    this = dpkg:format(DEBS), next = dpkg:format(copy .. "/debs"),
   }
 end
 
@@ -63,9 +77,13 @@ end
 
 describe("a server under load, installed by " .. (DEBS and "dpkg" or "make"), function()
   if server.missing then return it("is upgraded", function() pending(server.missing) end) end
-  local old = releases.build(releases.LAST)
-  if not old then return pending("needs " .. releases.LAST .. " in the git history") end
-  local directory, installation, nginx, finish, store, target
+  local copy, directory, installation, nginx, finish, store, target
+
+  setup(function()
+    copy = scripts.directory()
+    copy_as_next_release(copy)
+  end)
+  teardown(function() scripts.remove(copy) end)
 
   local function is_ready()
     local group = store:group "views"
@@ -74,8 +92,8 @@ describe("a server under load, installed by " .. (DEBS and "dpkg" or "make"), fu
 
   local function start(http)
     directory = support.foreign()
-    installation = (DEBS and with_packages or with_make)(old, directory)
-    shell("%s", installation.old)
+    installation = (DEBS and with_packages or with_make)(copy, directory)
+    shell("%s", installation.this)
     local first_ms = (os.time() - 86400) * 1000
     nginx = server.start {
       workers = WORKERS, environment = "env -u LUA_PATH -u LUA_CPATH -u LUA_INIT", http = http,
@@ -119,9 +137,9 @@ describe("a server under load, installed by " .. (DEBS and "dpkg" or "make"), fu
     assert_each_once("responses", ids, count)
     assert_each_once("the kv's counts", counts, count)
     assert_each_once("the dict's counts", quotas, count)
-    local first = bodies:match "(%S+)\n"
-    assert.not_equal(sediment._VERSION, first)
-    assert.same({ { [first] = true, [sediment._VERSION] = true }, first }, { versions, last })
+    local version = sediment._VERSION
+    assert.same({ [version] = true, [version .. "-next"] = true }, versions)
+    assert.same({ version, version }, { bodies:match "(%S+)\n", last })
   end
 
   local function await_views(writable)
@@ -174,7 +192,7 @@ describe("a server under load, installed by " .. (DEBS and "dpkg" or "make"), fu
 
   local function upgrade_and_return(replace_workers)
     await_progress()
-    for _, release in ipairs { "new", "old" } do
+    for _, release in ipairs { "next", "this" } do
       shell("%s", installation[release])
       await_progress()
       replace_workers()
@@ -196,7 +214,7 @@ describe("a server under load, installed by " .. (DEBS and "dpkg" or "make"), fu
     support.cleanup()
   end)
 
-  it("goes to this release and back by USR2, and rejects a reload", function()
+  it("goes to the next release and back by USR2, and rejects a reload", function()
     start "init_by_lua_block { require 'resty.sediment' }"
     local rejected = 0
     upgrade_and_return(function()
@@ -213,7 +231,7 @@ describe("a server under load, installed by " .. (DEBS and "dpkg" or "make"), fu
     assert.equal("", (nginx:errors():gsub("[^\n]*init_by_lua error[^\n]*C module[^\n]*\n?", "")))
   end)
 
-  it("goes to this release and back by reloads, if only the workers load Sediment", function()
+  it("goes to the next release and back by reloads, if only workers load Sediment", function()
     start()
     upgrade_and_return(function()
       local replaced = nginx.pids

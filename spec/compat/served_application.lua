@@ -1,4 +1,4 @@
--- What live_upgrade_spec.lua runs in nginx. It uses only features of the last release.
+-- What live_upgrade_spec.lua runs in nginx.
 -- luacheck: read globals ngx
 local dict = require "resty.sediment.dict"
 local sediment = require "resty.sediment"

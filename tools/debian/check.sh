@@ -1,5 +1,5 @@
 #!/bin/sh
-# Installs the Debian packages over those of the last release while nginx serves requests. Then
+# Replaces the Debian packages with those of another build while nginx serves requests. Then
 # installs them alone, runs the tutorial with them, and removes them.
 #     tools/debian/check.sh [DIR]
 # Without DIR, it first packs the modules in build/. It works on overlays of /etc, /usr and /var in
