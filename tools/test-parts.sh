@@ -143,7 +143,7 @@ specs() (                                 # specs GROUP VARIANT FILE...
 )
 
 # Cases with #slow in their name stress the C core or a large input, so one interpreter is enough.
-# Those that also have #repeat do so again, as with an older release.
+# Those that also have #repeat run in the suite of repeats instead.
 slow_cases() {
     for file in $(grep -rl --include='*_spec.lua' ' #slow"' spec | sort); do
         name=${file#spec/} run="sh tools/run-spec.sh lua5.4 $file"

@@ -32,6 +32,14 @@ return { group = "relay", topics = { "rows" }, exactly_once = %s,
     for name in ("%s"):gmatch "%%S+" do assert(store:topic(name):append(record.key, "1")) end
   end }]]
 
+local INPUTS = [[
+local open = require("sediment").open
+local store, source = assert(open "store"), assert(open "source")
+assert(store:kv "rows":put("a", '{"n":1}') and store:kv "lookup":put("a", '{"n":2}'))
+assert(store:topic("out", { cleanup_policy = "compact" }))
+assert(source:kv "prices":put("a", "1"))
+assert(store:close() and source:close())]]
+
 describe("the owners of a table", function()
   local directory, store
 
@@ -238,17 +246,19 @@ describe("the owners of a table", function()
     if _VERSION ~= "Lua 5.4" and not jit then return pending "releases are not built for it" end
     local tree = releases.build(releases.LAST)
     if not tree then return pending "needs the git history" end
-    assert(store:topic("out", { cleanup_policy = "compact" }))
+    directory = support.foreign():gsub("/$", "") -- The release cannot open a store of this tree.
+    disk.write(directory .. "/inputs.lua", INPUTS)
+    releases.lua(tree, directory, "inputs.lua")
     for _, text in ipairs { VIEWS, TABLES, CHECKPOINT:format("true", "out") } do
-      commands.write(text)
+      disk.write(directory .. "/s.lua", text)
       local messages, status = releases.sediment(tree, directory, "run s.lua")
       assert.equal(0, status, messages)
     end
-    assert(support.open(directory .. "/source"):kv "prices":put("a", "1"))
     local copy = [[eval "$(sh '%s/tools/env.sh' %s)"; cd '%s' &&
       '%s/bin/sediment' copy --source-id old source prices store 2>&1]]
     scripts.shell(copy:format(tree, disk.lua(), directory, tree))
 
+    store = support.open(directory .. "/store")
     rejects("none", "a view of the job 'totals'")
     rejects("total.memo", "the memo of a view of the job 'totals'")
     rejects("minutes", "of the job 'counter'")

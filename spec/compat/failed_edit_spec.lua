@@ -40,23 +40,19 @@ end
 local function tentative_change(archive)
   after_each(support.cleanup)
 
-  for _, name in ipairs { "main", "0.7.0" } do
-    it("is finished by " .. name, function()
-      local tree = name == "main" and scripts.root or releases.build(releases.COMMITS[name])
-      if not tree then return pending "needs 0.7.0 in the git history" end
-      local directory = support.foreign()
-      assert.equal(0, disk.run(EXTRACT:format(archive, directory)))
-      local store = support.open(directory .. "store")
-      local memo, doubled = assert(store:kv "points.memo"), assert(store:kv "doubled")
-      assert.same({ "", "?", "24" }, { memo:get "k", memo:get "ua", (doubled:get "all") })
-      for _, each in ipairs { tree, scripts.root } do
-        assert.same({ "", 0 }, { releases.sediment(each, directory, "run -q league.lua") })
-        assert.same({ 2, "10", "14" }, { doubled:count(), doubled:get "a", (doubled:get "b") })
-        assert.is_true(store:group "league".views.complete)
-      end
-      if name == "main" then assert.is_nil(memo:get "k" or memo:get "ua") end
-    end)
-  end
+  it("is finished by the next run", function()
+    local directory = support.foreign()
+    assert.equal(0, disk.run(EXTRACT:format(archive, directory)))
+    local store = support.open(directory .. "store")
+    local memo, doubled = assert(store:kv "points.memo"), assert(store:kv "doubled")
+    assert.same({ "", "?", "24" }, { memo:get "k", memo:get "ua", (doubled:get "all") })
+    for _ = 1, 2 do
+      assert.same({ "", 0 }, { releases.sediment(scripts.root, directory, "run -q league.lua") })
+      assert.same({ 2, "10", "14" }, { doubled:count(), doubled:get "a", (doubled:get "b") })
+      assert.is_true(store:group "league".views.complete)
+    end
+    assert.is_nil(memo:get "k" or memo:get "ua")
+  end)
 end
 
 for _, archive in ipairs(disk.fixtures "rejected") do

@@ -1,4 +1,4 @@
--- table:ready() in a stored fixture (see write_ready.lua), and beside the jobs of older releases.
+-- table:ready() in a stored fixture (see write_ready.lua), and in stores that did not save it.
 local disk = require "disk"
 local logged = require "logged"
 local mirrored = require "mirrored"
@@ -40,10 +40,24 @@ local GOOD, TYPO = "view:emit('all', n)", "view:emti('all', n)"
 -- The process ends during the build, as in a crash.
 local EXITS = "if view.key == 'bo' then os.exit(3) end view:emit('other', n)"
 
+local WRITER = [[
+package.path = %q .. package.path
+local store = assert(require("sediment").open("store", { background = false }))
+local scores = assert(store:kv "scores")
+%s
+assert(store:close())]]
+
+-- Releases 0.7.0 and 0.8.0 did not store whether a view is ready, so it is read from the memo.
 local function cases(release)
   local old = releases.build(releases.COMMITS[release])
   if not old then return pending("needs " .. release .. " in the git history") end
-  local directory, store
+  local directory
+
+  local function write_with_release(code)
+    local support_path = scripts.root .. "/spec/support/?.lua;"
+    disk.write(directory .. "write.lua", WRITER:format(support_path, code))
+    releases.lua(old, directory, "write.lua")
+  end
 
   local function run(tree, code, words)
     disk.write(directory .. "views.lua", SCRIPT:format(code))
@@ -57,9 +71,7 @@ local function cases(release)
 
   before_each(function()
     directory, support.now = support.foreign(), os.time() * 1000
-    store = support.open(directory .. "store")
-    local scores = assert(store:kv "scores")
-    assert(scores:put("ana", "1") and scores:put("bo", "2"))
+    write_with_release 'assert(scores:put("ana", "1") and scores:put("bo", "2"))'
   end)
   after_each(support.cleanup)
 
@@ -75,19 +87,6 @@ local function cases(release)
     assert.same({ false, false, false }, answers())
   end)
 
-  it("is true once it has corrected a first build of this tree", function()
-    run(scripts.root, TYPO)
-    assert.same({ false, false, true }, answers())
-    assert.equal(0, run(old, GOOD))
-    assert.same({ true, true, true }, answers())
-  end)
-
-  it("stays true while it rebuilds the views of this tree", function()
-    assert.equal(0, run(scripts.root, GOOD))
-    assert.equal(3, run(old, EXITS, "--from earliest"))
-    assert.same({ true, true, true }, answers())
-  end)
-
   if release == "0.7.0" then return end
 
   it("is false after its first build has failed on every row", function()
@@ -99,21 +98,23 @@ local function cases(release)
 
   it("stays true after its failed edit has emptied the view", function()
     assert(run(old, GOOD) == 0 and run(old, TYPO) == 1)
-    assert(store:kv "scores":put("ana", "3") and store:kv "scores":put("bo", "4"))
+    write_with_release 'assert(scores:put("ana", "3") and scores:put("bo", "4"))'
     assert.equal(1, run(old, TYPO))
-    assert.same({ 0, true }, { store:kv "total":count(), answers()[1] })
+    assert.is_true(answers()[1])
+    local total = assert(support.open(directory .. "store"):kv "total")
+    assert.same({ 0, true }, { total:count(), (total:ready()) })
   end)
 
   it("is false while its mirror loads", function()
-    mirrored.report(store, "scores", false)
+    write_with_release 'require("mirrored").report(store, "scores", false)'
     run(old, GOOD)
     assert.same({ false, false, false }, answers())
-    mirrored.report(store, "scores", true)
-    assert.equal(0, run(old, GOOD))
+    mirrored.report(support.open(directory .. "store"), "scores", true)
+    assert.equal(0, run(scripts.root, GOOD))
     assert.same({ true, true, true }, answers())
   end)
 end
 
 for _, release in ipairs { "0.7.0", "0.8.0" } do
-  describe("table:ready beside a job of " .. release, function() cases(release) end)
+  describe("table:ready after a job of " .. release, function() cases(release) end)
 end

@@ -1,4 +1,4 @@
--- What a job's commits say of its summary row: as it is stored, and after a run of release 0.7.0.
+-- What a job's commits say of its summary row; see write_summary.lua.
 local disk = require "disk"
 local releases = require "releases"
 local scripts = require "scripts"
@@ -6,7 +6,7 @@ local support = require "support"
 
 local directory, store, users
 
-local function run(tree) return (releases.sediment(tree, directory, "run -q count.lua")) end
+local function run() return (releases.sediment(scripts.root, directory, "run -q count.lua")) end
 
 local function miss_deletions()
   assert(users:append("a", nil) and users:append("b", nil) and users:append("d", "x"))
@@ -30,22 +30,10 @@ local function cases(archive)
 
   it("lets its job start again after a missed deletion", function()
     assert(users:append("e", "x"))
-    assert.equal("", run(scripts.root))
+    assert.equal("", run())
     miss_deletions()
-    assert.matches("starting again", run(scripts.root))
+    assert.matches("starting again", run())
     assert.equal("users=3 users=4 users=3", summaries())
-  end)
-
-  it("is no longer trusted once release 0.7.0 has resumed the job", function()
-    local tree = releases.build(releases.COMMITS["0.7.0"])
-    if not tree then return pending "needs 0.7.0 in the git history" end
-    for _, each in ipairs { tree, scripts.root } do
-      assert(users:append("e", "x"))
-      assert.equal("", run(each))
-    end
-    miss_deletions()
-    assert.matches("on_tick or on_done has written", run(scripts.root))
-    assert.equal("users=3 users=4 users=4", summaries())
   end)
 end
 

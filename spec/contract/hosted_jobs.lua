@@ -77,7 +77,6 @@ it("never lets two instances count one record", function()
   assert.equal("3", (count "k"))
 end)
 
--- As in release 0.3.0.
 it("keeps running when a new script with a checkpoint fails in init", function()
   local function script(init)
     return { exactly_once = true, init = init, on_record = function() end }

@@ -84,7 +84,7 @@ describe("a table on a cluster", function()
     producers.leave_open(topic, name, id, 2)
     commit "2"
     for i in ipairs(KINDS) do
-      await(plain[i], "2 2 1 2") -- As in earlier releases, and in the same state_dir.
+      await(plain[i], "2 2 1 2") -- It shares the state_dir.
       local message = real.fails("busy", atomic[i]:update())
       assert.matches("open transaction", message)
       assert.equal("1 1 1 1", shown(atomic[i]))

@@ -140,31 +140,6 @@ describe("docs/recipes.md", function()
     assert.same({ ["7"] = "Bob: tea" }, join("--from", "earliest"))
   end)
 
-  it("the join of release 0.6.0 still works, and the new one can replace it", function()
-    local path = directory .. "/join.lua"
-    local new = disk.read(path)
-    disk.write(path, manual.read "spec/compat/v0.6/join.lua")
-    load_shop()
-    change("orders", "c", '{"id":9,"customer_id":1,"item":null}')
-    assert.same({ ["7"] = "Ann: tea", ["9"] = "Ann: NULL" }, join())
-    change("customers", "c", '{"id":2,"name":"Bob"}')
-    assert.same({ ["7"] = "Ann: tea", ["8"] = "Bob: jam", ["9"] = "Ann: NULL" }, join())
-    local view = assert(open("store"):kv("view", { format = "json" }))
-    local with_null = view:get "9"
-
-    disk.write(path, new)
-    change("orders", "d", '{"id":8}')
-    local _, errors, status = scripts.sediment(directory, "run", "join.lua", "--store=store")
-    assert.equal(1, status)
-    assert.matches("--from earliest", errors, 1, true)
-    assert.same({ ["7"] = "Ann: tea", ["9"] = "Ann: NULL" }, join("--from", "earliest"))
-    assert.same(with_null, view:get "9")
-    for _, key, value in open("store"):topic("view"):records() do assert(value or key == "8") end
-    assert(open("store"):delete_topic "rows")
-    change("customers", "u", '{"id":1,"name":"Anna"}')
-    assert.same({ ["7"] = "Anna: tea", ["9"] = "Anna: NULL" }, join())
-  end)
-
   it("a join on large ids and NULL columns", function()
     load_shop()
     change("customers", "c", '{"id":' .. ID .. ',"name":"Bob"}')
@@ -250,30 +225,6 @@ describe("docs/recipes.md", function()
   describe("the top ten of random visits", function()
     local STEP, HOUR, WEEK = 300000, 3600000, 7 * 86400000
     local store, visits, counts, time
-
-    -- The recipe of release 0.5.0, with one value for all pages.
-    local OLD = [[
-      local window, top
-      local function add(n, r) n = n or {}; n[r.key] = (n[r.key] or 0) + 1; return n end
-      local function close(_, n, _, finish)
-        local pages, lines = {}, {}
-        for page in pairs(n) do pages[#pages + 1] = page end
-        table.sort(pages, function(a, b) return n[a] > n[b] or n[a] == n[b] and a < b end)
-        for i = 1, math.min(10, #pages) do
-          lines[i] = n[pages[i] ] .. " " .. pages[i]:gsub("\n", " ")
-        end
-        local time = os.date("!%Y-%m-%dT%H:%M", math.floor(finish / 1000))
-        assert(top:put(time, table.concat(lines, "\n"), { ttl = "7d" }))
-      end
-      return {
-        topics = { "visits" }, exactly_once = true, checkpoint = false, dead_letter = "unranked",
-        init = function(_, store)
-          top = assert(store:kv "top")
-          window = assert(store:window("open-top",
-            { size_ms = "1h", step_ms = "5m", grace_ms = "5s", on_close = close }))
-        end,
-        on_record = function(r) window:add("all", r, add) end,
-      }]]
     local new
 
     before_each(function()
@@ -331,14 +282,6 @@ describe("docs/recipes.md", function()
       local top = store:kv "top"
       support.now = require("sediment").now()
       for key in pairs(model()) do assert.near(WEEK, top:ttl(key), HOUR) end
-    end)
-
-    it("equals that of release 0.5.0, which it can replace", function()
-      add_visits(4)
-      run(OLD)
-      run(new, "--from=earliest")
-      add_visits(5)
-      run(new)
     end)
 
     it("is right if a run has stopped in the middle of a ranking", function()

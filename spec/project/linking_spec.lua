@@ -14,7 +14,7 @@ describe("the core module", function()
 end)
 
 describe("sediment.h", function()
-  it("compiles as C11, which the programs of earlier releases use", function()
+  it("compiles as C11", function()
     local command = "${CC:-cc} -std=c11 -Wall -Wextra -Werror -Icsrc -fsyntax-only -x c"
       .. " csrc/sediment.h 2>&1 || echo failed"
     assert.equal("", scripts.shell(command))

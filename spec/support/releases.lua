@@ -4,7 +4,7 @@ local scripts = require "scripts"
 
 local releases = {}
 
---- COMMITS has each release's commit by version. This tree must share a live store with LAST.
+--- COMMITS has each release's commit by version. LAST is the commit of the last release.
 releases.COMMITS = {}
 for line in io.lines "tools/releases.txt" do
   local version, commit = line:match "^([%d.]+) (%x+)$"
@@ -29,6 +29,13 @@ end
 -- Removes a command's warning that depends only on how old a stored fixture has become.
 local function ignore_age(output)
   return (output:gsub("[^\n]*: warning: compaction is overdue[^\n]*\n", ""))
+end
+
+--- Runs a checkout's Lua with `words` in `directory`, and raises its output if it fails.
+function releases.lua(tree, directory, words)
+  local command = [[eval "$(sh '%s/tools/env.sh' %s)"; cd '%s' && %s %s 2>&1; echo "exit $?"]]
+  local output = scripts.shell(command:format(tree, disk.lua(), directory, disk.lua(), words))
+  return (assert(output:match "^(.*)exit 0\n$", output))
 end
 
 --- Runs a checkout's command on the store in `directory`. Returns its messages and exit status.

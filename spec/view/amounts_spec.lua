@@ -79,7 +79,7 @@ describe("an amount", function()
     end)
   end
 
-  it("that is rejected does not mark the memo against release 0.7.0", function()
+  it("that is rejected does not mark the memo", function()
     for i = 1, 20 do put("rows", { [i] = { ["n" .. i] = 5, currency = "EUR" } }) end
     assert.equal(20, fixture.build(sum_of()).failing_rows)
     assert.is_nil((fixture.store:kv "v.memo":get(memo.MARKED)))
