@@ -6,13 +6,11 @@
 #include "log/open/open.h"
 #include "os/mapping.h"
 
-/* The marker file is for earlier releases, which do not read the intent file. */
 static int make_one(sdm_store *s, const sdm_topic_entry *topic, int32_t partition, const char *sibling, const sdm_log_config *cfg, int64_t now, sdm_log **out) {
   sdm_failure why = {0};
   char *dir = sdm_folder_path(s, topic->name, partition);
   if (!dir) return sdm_no_memory();
   int rc = s->env.fs->make_dir(s->env.fs, dir);
-  if (rc == 0) rc = sdm_folder_mark(s, dir, now, 0);
   if (rc == 0) rc = sdm_folder_write_small_files(s, dir, sibling, &topic->id);
   if (rc == 0) rc = sdm_log_open(&s->env, topic->name, partition, cfg, now, out);
   sdm_failure_note(&why, rc);
@@ -43,9 +41,8 @@ int sdm_new_partitions_make(sdm_store *s, const sdm_topic_entry *topic, int32_t 
   return rc == 0 ? 0 : sdm_new_partitions_undo(s, out, sdm_store_explain(s, rc));
 }
 
-/* What fails here is done when the partition is opened. */
+/* If the intent file remains, the next creation or the next open removes it. */
 void sdm_new_partitions_listed(sdm_store *s, const sdm_uuid *topic_id, sdm_new_partitions *n) {
-  for (int32_t i = 0; i < n->count; i++) sdm_folder_unmark(s, n->logs[i]->dir);
   if (n->count > 0) sdm_creation_intent_remove(&s->env);
   sdm_store_add_logs(s, topic_id, n->logs, (size_t)n->count);
   sdm_free(n->logs);

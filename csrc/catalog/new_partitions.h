@@ -1,5 +1,5 @@
 /* Partitions are made before the list of topics names them: their folders, with all that an opening needs, so that what is listed can be opened. Until they
-** are listed they bear a deleted folder's mark and are nobody's: what somebody leaves who dies goes at the next opening, or when somebody wants the name.
+** are listed they are nobody's: what somebody leaves who dies goes at the next opening, or when somebody wants the name.
 ** All under the topics lock and store->lock, which is released during the syncs.
 **
 ** Creating a topic takes seven syncs, whatever its partition count. An intent file names the new

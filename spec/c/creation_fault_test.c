@@ -169,13 +169,19 @@ static bool die_at(const way *w, int n, int *whole) {
   return died;
 }
 
+static bool exists(const char *name) {
+  char path[400];
+  snprintf(path, sizeof path, "%s/%s", target, name);
+  return access(path, F_OK) == 0;
+}
+
+static bool has_unfinished_creation(void) { return exists("sediment.creating") && exists("t-0"); }
+
 /* What a death left is removed by the next to open, who dies, too, at each of his steps. Only the states in which a partition has its name are looked at, for
 ** the others are many. */
 static int die_twice_at(const way *w, int n) {
-  char mark[400];
   int m = 0;
-  snprintf(mark, sizeof mark, "%s/t-0/sediment.deleted", target);
-  for (; m < CALLS_MAX && die_in_call(w, n) && access(mark, F_OK) == 0 && die_in_opening(m); m++) {
+  for (; m < CALLS_MAX && die_in_call(w, n) && has_unfinished_creation() && die_in_opening(m); m++) {
     sdm_store *s = open_store();
     finish(w, s, partitions_of(s, w->grown));
   }
