@@ -96,12 +96,7 @@ mirror:close()
 -- 3. Look rows up by country.
 
 local customers = assert(store:table("customers", {
-  decode = function(value)
-    local row = assert(cjson.decode(value))
-    -- Earlier versions of this example stored the whole event.
-    if row.op and field(row.source, "lsn") then row = field(row, "after") end
-    return row
-  end,
+  decode = function(value) return assert(cjson.decode(value)) end,
   index = { by_country = function(row) return field(row, "country") end },
   snapshot = true, schema = "customers 2",
 }))

@@ -120,14 +120,6 @@ describe("an example", function()
     says(apply(1, 10, "old"), "  1  new")
   end)
 
-  it("cdc.lua continues in a store that has whole events as its rows", function()
-    local store = assert(require("sediment").open(directory .. "/store"))
-    local topic = assert(store:topic("customers", { cleanup_policy = "compact" }))
-    assert(topic:append("1", '{"op":"c","after":{"name":"Eva","country":"PT"},"source":{"lsn":1}}'))
-    store:close()
-    says(run(scripts.root .. "/examples/cdc.lua", "store"), "8 customers", "  1  Eva  -")
-  end)
-
   it("cdc.lua applies real PostgreSQL streams, wherever it is restarted", function()
     local lines, big = {}, "9007199254740993"
     local function event(id, op, lsn, name)
