@@ -6,7 +6,7 @@
 #include "base/xxh.h"
 
 enum { MAGIC_SIZE = 8, VERSION = 1, BODY = 96, CHECKSUM = 96, USED = 104 };
-/* Earlier releases ignore the marks, and zero them when they write a slot. */
+/* A slot of a release before 0.5.0 has zeros in place of the marks. */
 enum { MARKS = 104, MARKS_CHECKSUM = 120, MARKS_END = 128 };
 [[gnu::nonstring]] static const char MAGIC[MAGIC_SIZE] = "SDMSTATE";
 

@@ -93,7 +93,7 @@ int sdm_next_file_install(sdm_next_file *n) {
   switch_page(n, page);
   if (env->journal_file) env->fs->close(env->journal_file);
   env->journal_file = NULL;
-  /* A failed checkpoint of 0.3.0 may have left a file that lacks the marks of idle partitions. */
+  /* If the old file was in doubt, commits keep waiting until the new name is durable. */
   if (state != SDM_CHECKPOINT_REQUIRED)
     atomic_store(&page->must_checkpoint, SDM_CHECKPOINT_RENAMED);
   return 0;

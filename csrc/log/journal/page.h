@@ -11,7 +11,7 @@
 
 enum { SDM_JOURNAL_BUFFER = 65536, SDM_JOURNAL_SLOTS = 4096 };
 
-/* Nothing becomes durable in these states. Release 0.3.0 takes them all for the first. */
+/* Nothing becomes durable in these states. */
 enum {
   SDM_CHECKPOINT_REQUIRED = 1, /* the file is missing, full or in doubt, so commits wait */
   SDM_CHECKPOINT_BEGUN,        /* commits continue; its process may have been killed */
@@ -34,7 +34,7 @@ typedef struct sdm_journal_slot {
 } sdm_journal_slot;
 
 /* Releases of one format version share the page, so sdm_log_config can grow only in its padding. */
-_Static_assert(sizeof(void *) != 8 || sizeof(sdm_journal_slot) == 624, "the released layout");
+_Static_assert(sizeof(void *) != 8 || sizeof(sdm_journal_slot) == 624, "the layout of this format");
 
 /* Positions count bytes across all generations of the file. */
 typedef struct sdm_journal_page {

@@ -41,7 +41,7 @@ local function parse_runs(words, at)
   return runs
 end
 
-local ADDED = { "origin", "deleted", "deleting" }       -- in release 0.3.0; earlier ones ignore them
+local ADDED = { "origin", "deleted", "deleting" } -- Releases before 0.3.0 did not save these.
 
 local function position_of(s)
   local last = s.last and { offset = s.from - 1, digest = s.last }

@@ -2,8 +2,7 @@
 --
 -- The view's job decides that (job/view/readiness.lua), and saves both answers in __sediment_jobs:
 -- a key for each view that is ready, and the word `unready` of its record for the others. A job of
--- release 0.8.0 or older keeps the keys, writes none, and drops the word. For a view that has
--- neither, the answer follows from its memo.
+-- release 0.8.0 or older has saved neither, so the answer for its views follows from their memos.
 local Scheduler = require "sediment.scheduler"
 local bytes = require "sediment.base.bytes"
 local core = require "sediment.core"

@@ -3,8 +3,7 @@
 --
 -- A job that starts from empty tables takes each of them for a summary, until it uses the table in
 -- another way. It also counts the offsets that it adds, so a longer log shows another writer.
--- These facts are in the commits rather than the job's record, because release 0.7.0 does not
--- update them, and can commit without replacing the record.
+-- These facts are in the commits, since the job's record is not replaced with each of those.
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
 local topic_marks = require "sediment.job.commit.topic_marks"

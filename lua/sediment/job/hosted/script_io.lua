@@ -60,7 +60,7 @@ function WRAPPERS.close(opened, close)
   end
 end
 
---- Returns the script's `io`, which forwards to the program's. Its metatable has `__pairs`.
+--- Returns the script's `io`, which forwards to the program's.
 ---@param original table
 ---@param opened sediment.job.opened_files
 ---@param created sediment.job.created_files

@@ -98,8 +98,7 @@ function Attempt.commit_offsets()
   return nil, "commit_offsets: an exactly_once job commits only its own offsets", "unsupported"
 end
 
--- Jobs of release 0.3.0 must not begin to stop when a table that they only read changes. They all
--- have a checkpoint.
+-- A job with a checkpoint only warns when a table that it merely reads has changed.
 local function depend(self, use)
   local outbox, target = self.outbox, use.of_job.target
   local is_written = outbox:has_written(target, self.length)

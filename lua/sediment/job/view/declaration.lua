@@ -20,7 +20,7 @@ for _, kind in ipairs(KINDS) do FIELD_TYPES[kind] = "function" end
 ---@field order string[] the views, each after those that it reads
 ---@field depth integer the length of the longest chain of views
 ---@field digest string of all that is known of the script
----@field text_digest string the first part of `digest`, which is all that release 0.7.0 computes
+---@field text_digest string the first part of `digest`, which leaves out the modules
 ---@field modules? string the second part of `digest`, which is that of the modules
 ---@field can_detect_edits boolean the script has a file or a `schema`, so edits change `digest`
 

@@ -55,7 +55,7 @@ function summary.begin_build(view)
 end
 
 --- Call it at a start that begins no new build. It loads the saved summary, if that is of the
---- present script. Otherwise, as when release 0.7.0 has begun the build, the view gets an empty
+--- present script. A build that release 0.7.0 has begun has none. The view then gets an empty
 --- summary that is not open, so the rest of that build is not reported.
 ---@param view sediment.view
 function summary.load(view)

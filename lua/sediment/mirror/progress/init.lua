@@ -54,8 +54,8 @@ local HEAD = "mirror 1"
 local ABSENT = "/"
 local UNREADABLE = "the mirror's progress in the target is corrupt, or of a later release"
 
--- Mirrors of earlier releases read each other's progress, so no field moves. Only legacy.lua uses
--- those whose names begin with old_.
+-- The machines of a fleet are upgraded one at a time, and read each other's progress in a cluster.
+-- So no field moves. Only legacy.lua uses those whose names begin with old_.
 local FIELDS = {
   "topic", "id", "origin", "target_id", "records", "lost", "rejected", "reconcile", "recreated_ms",
   "clusters", "copied", "mutual", "doubt_ms", "old_target", "rows", "lacks", "truncated", "table",
