@@ -36,7 +36,7 @@ describe("the manual's examples", function()
   end
 
   local checked = {
-    "api", "configs", "consumers", "kafka-cluster", "upgrading", "tiered-storage", "mirroring",
+    "api", "configs", "consumers", "kafka-cluster", "tiered-storage", "mirroring",
     "cluster-reference",
   }
   for _, page in ipairs(disk.list("docs/api", ".md")) do

@@ -61,11 +61,16 @@ describe("the manual", function()
     end
   end)
 
-  it("names earlier releases only in the changelog, upgrading.md and format.md", function()
-    local mentions = "(^|[^0-9.])0\\.[0-9]+\\.0([^0-9]|$)|(earlier|older|previous) releases?"
-    local grep = "grep -rniIE '%s' README.md ARCHITECTURE.md docs examples"
-      .. " --exclude=upgrading.md --exclude=format.md --exclude-dir=data"
-    assert.equal("", scripts.shell(grep:format(mentions)))
+  it("names old releases only in the changelog, upgrading.md and the FORMAT.md files", function()
+    local number = "(^|[^0-9.])0\\.[0-9]+\\.0([^0-9.]|\\.[^0-9]|\\.?$)"
+    local function find(pattern, where)
+      local grep = "grep -rniIE '%s' %s --exclude=CHANGELOG.md --exclude=upgrading.md"
+        .. " --exclude=FORMAT.md --exclude-dir=data"
+      return scripts.shell(grep:format(pattern, where))
+    end
+    assert.equal("", find(number, "--include='*.md' *.md bench csrc lua spec"))
+    local any_mention = number .. "|(earlier|older|previous) releases?"
+    assert.equal("", find(any_mention, "README.md ARCHITECTURE.md docs examples"))
   end)
 
   it("wraps prose at 100 columns", function()
