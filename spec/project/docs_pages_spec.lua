@@ -68,7 +68,9 @@ describe("the manual", function()
         .. " --exclude=FORMAT.md --exclude-dir=data"
       return scripts.shell(grep:format(pattern, where))
     end
-    assert.equal("", find(number, "--include='*.md' *.md bench csrc lua spec"))
+    -- spec/compat/README.md lists the stored fixtures, which are named after their releases.
+    local pages = "--include='*.md' --exclude-dir=compat *.md bench csrc lua spec"
+    assert.equal("", find(number, pages))
     local any_mention = number .. "|(earlier|older|previous) releases?"
     assert.equal("", find(any_mention, "README.md ARCHITECTURE.md docs examples"))
   end)
