@@ -75,7 +75,8 @@ local function age(tree, archive, name)
   local directory = extract(archive)
   local command = [[eval "$(sh '%s/tools/env.sh' %s)"; %s spec/compat/aging.lua '%s' %s 2>&1]]
   local url, lua = tier_url(directory, name) or "", disk.lua()
-  local output = scripts.shell(command:format(tree, lua, lua, directory .. name, url) .. "; echo $?")
+  command = command:format(tree, lua, lua, directory .. name, url)
+  local output = scripts.shell(command .. "; echo $?")
   assert.matches("\n0\n$", output)
   return output
 end

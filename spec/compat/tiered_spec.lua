@@ -28,6 +28,8 @@ for _, archive in ipairs(disk.fixtures "tiered") do
       assert(sediment.restore(url, directory .. "new"))
       local topic = support.open(directory .. "new"):topic "t"
       assert.equal("k1=1 k2=2 k3=3", support.words(topic:records()))
+      local has_kind = tonumber(archive:match "%d+") >= 6
+      assert.equal(has_kind and "table" or "none", topic:config().kind)
     end)
 
     it("resumes the script", function()

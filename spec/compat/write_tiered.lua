@@ -5,7 +5,7 @@ local store = assert(require("sediment").open(directory .. "/store", {
   background = false, options = { ["remote.storage.url"] = "file://" .. directory .. "/tier" },
 }))
 local topic = assert(store:topic("t", {
-  remote_storage_enable = true, local_retention_bytes = 0, retention_ms = -1,
+  remote_storage_enable = true, local_retention_bytes = 0, retention_ms = -1, kind = "table",
 }))
 for i = 0, 4 do
   assert(topic:append("k" .. i, i))
