@@ -9,7 +9,7 @@ local support = require "support"
 
 local FORMAT_LINE = "this-store-needs-Sediment-1.0-or-later"
 local KINDS = {
-  users = "table", brief = "table", opened = "table", configured = "table", total = "table",
+  users = "table", brief = "table", opened = "table", total = "table",
   sessions = "dict", ["total.memo"] = "memo", ["events.g.state"] = "queue",
 }
 
@@ -44,8 +44,11 @@ end
 
 local function contents(directory, name, readonly)
   local store = assert(open(directory, name, readonly))
-  local lines = dump(store)
-  lines[#lines + 1] = core.store_id(store)
+  local lines = { core.store_id(store) }
+  for _, line in ipairs(dump(store)) do
+    -- A writable open saves the tier's new location.
+    if not line:find "^default remote.storage.url" then lines[#lines + 1] = line end
+  end
   assert(store:close())
   return lines
 end
@@ -115,9 +118,9 @@ local function describe_kinds(archive)
   local is_earlier = archive:find "^kinds%-5" ~= nil
   local directory
 
-  -- Format 5 saved no window's kind, and no dict's in a backup.
+  -- Format 5 took five configs for a kind. It saved no window's, and no dict's in a backup.
   local function expected_kinds(name)
-    local kinds = { open = is_earlier and "table" or "window" }
+    local kinds = is_earlier and { configured = "table", open = "table" } or { open = "window" }
     for topic, kind in pairs(KINDS) do kinds[topic] = kind end
     if is_earlier and name == "backup" then kinds.sessions = "table" end
     return kinds
@@ -175,7 +178,7 @@ local function describe_kinds(archive)
     assert.matches("kind +memo", run("topics", "total.memo", "--store", "backup"))
     run("apply", "topics.lua", "--dry-run", "--store", "backup")
     run("load", "new", "rows.csv", "--key", "id", "--dry-run", "--store", "backup")
-    run("trim", "events", "--before", "latest", "--dry-run", "--store", "backup")
+    run("trim", "events", "--before", "latest", "--force", "--dry-run", "--store", "backup")
     assert.equal(before, disk.fingerprint(directory .. "backup"))
   end)
 end
