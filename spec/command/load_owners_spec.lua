@@ -1,6 +1,5 @@
 -- The topics that `sediment load` rejects because something else writes them.
 local commands = require "commands"
-local dict_topic = require "sediment.table.kv.dict_topic"
 local disk = require "disk"
 local errors = require "sediment.base.errors"
 local owners = require "sediment.command.load.owners"
@@ -113,7 +112,7 @@ describe("the owners of a table", function()
   end)
 
   it("include a dict, until its topic is deleted", function()
-    dict_topic.mark(assert(store:kv "cache"))
+    assert(require("sediment.core").claim_kind(assert(store:kv "cache").topic, "dict"))
     rejects("cache", "shared dict")
     assert(store:delete_topic "cache")
     admits "cache"
