@@ -140,7 +140,8 @@ check_tutorial() (
 
 check_c_library() {
     flags=$(PKG_CONFIG_PATH="$prefix/lib/pkgconfig" pkg-config --cflags --libs sediment)
-    ${CC:-cc} -o api "$root/spec/compat/v0.1/api.c" $flags
+    sed -n '/^```c$/,/^```$/{/^```c$/d;/^```$/q;p}' "$root/docs/c-api.md" > example.c
+    ${CC:-cc} -o example example.c $flags
 }
 
 check_uninstall() {

@@ -9,7 +9,7 @@ unset LUA_PATH LUA_CPATH
 
 sources() {                               # sources NAME_PATTERN
     find bench csrc examples lua spec tools -type f -name "$1" 2> /dev/null |
-        grep -vxFf "$project/tools/lint-exempt.txt" | grep -v '^spec/compat/v[0-9.]*/include/' | sort
+        grep -vxFf "$project/tools/lint-exempt.txt" | sort
 }
 
 require() { command -v "$1" > /dev/null || { echo "$1 is not installed"; exit 77; }; }
