@@ -13,7 +13,7 @@ enum { LOSSES = 2 * SIM_HONEST, PATH_SIZE = 600, FILE_LIMIT = 1 << 24 };
 
 static void load_tree(sdm_fs *fs, const char *from, const char *to) {
   DIR *directory = opendir(from);
-  if (!CHECK(directory)) exit(1);
+  if (!directory) abort();
   for (struct dirent *entry; (entry = readdir(directory)) != NULL;) {
     char source[PATH_SIZE], target[PATH_SIZE], *bytes;
     size_t size;
