@@ -8,7 +8,7 @@
 #include "convert/owners.h"
 
 /* The id follows from the oldest topic's. So all processes agree on it before it is saved, and a
-** backup from before the conversion gets the same one. */
+** backup from before the conversion gets the same one unless that topic was deleted in between. */
 static int give_id(sdm_topics_file *topics) {
   for (size_t i = 0; i < topics->count; i++) {
     const sdm_topic_entry *e = topics->entries[i];

@@ -96,15 +96,19 @@ static int is_queue_state(sdm_store *s, const sdm_topic_entry *e, int64_t now) {
 
 /* ---- both ---- */
 
-/* Neither a corrupt log nor a full disk may prevent the open. The name decides then, because that
-** only spares the topic from a default script. Any other failure can pass, so it fails the open. */
+/* A job or a queue also saves the kind when it starts. So a log that is corrupt, or that cannot be
+** opened on a full disk, is skipped. Any other failure can pass, and fails the open. */
+static bool is_lasting(int rc) {
+  return rc == SDM_CORRUPT || rc == SDM_DISK_FULL || rc == SDM_NOT_FOUND || rc == SDM_UNKNOWN_TOPIC;
+}
+
+/* Memos and states are compacted, which rules out a tier. The open must not depend on one. */
 static int is_owned(sdm_store *s, const sdm_topic_entry *e, int64_t now) {
   sdm_topic_kind named = sdm_kind_by_suffix(e->name);
-  bool has_its_kind = sdm_config_kind(&e->config) == named;
-  if (e->state != SDM_TOPIC_LIVE || named == SDM_KIND_NONE || has_its_kind) return 0;
+  if (e->state != SDM_TOPIC_LIVE || sdm_config_is_tiered(&e->config)) return 0;
+  if (named == SDM_KIND_NONE || named == sdm_config_kind(&e->config)) return 0;
   int rc = named == SDM_KIND_MEMO ? is_memo(s, e, now) : is_queue_state(s, e, now);
-  if (rc == SDM_CORRUPT || rc == SDM_DISK_FULL) return 1;
-  return rc == SDM_NOT_FOUND || rc == SDM_UNKNOWN_TOPIC ? 0 : rc;
+  return is_lasting(rc) ? 0 : rc;
 }
 
 int sdm_find_owned_topics(sdm_store *s, int64_t now) {

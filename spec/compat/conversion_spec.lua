@@ -186,3 +186,39 @@ end
 for _, archive in ipairs(disk.fixtures "kinds") do
   describe("the kinds in " .. archive, function() describe_kinds(archive) end)
 end
+
+describe("a user's topic that is named as a queue's state", function()
+  local old = releases.build(releases.COMMITS["0.9.0"])
+  if not old then return pending "the git history lacks release 0.9.0" end
+  after_each(support.cleanup)
+
+  local WRITER = [[
+    local store = assert(require("sediment").open("store", {
+      background = false, options = { remote_storage_url = "file://" .. arg[1] .. "tier" },
+    }))
+    local topic = assert(store:topic("device.state", {
+      remote_storage_enable = arg[2] == "tiered", local_retention_bytes = 0, retention_ms = -1,
+    }))
+    assert(topic:append("k", "on") and topic:roll() and topic:append("k", "off"))
+    assert(store:maintain().failed == 0 and store:close())]]
+
+  local function write(variant)
+    local directory = support.foreign()
+    disk.write(directory .. "write.lua", WRITER)
+    releases.lua(old, directory, ("write.lua '%s' %s"):format(directory, variant))
+    return directory
+  end
+
+  it("does not stop the conversion while its tier is unreachable", function()
+    local directory = write "tiered"
+    assert(os.rename(directory .. "tier", directory .. "away"))
+    assert.same({}, kinds_of(support.open(directory .. "store")))
+  end)
+
+  it("gets no kind if it is corrupt", function()
+    local directory = write "local"
+    local segment = directory .. "store/device.state-0/" .. disk.log(0)
+    disk.write(segment, (disk.read(segment):gsub("on", "no")))
+    assert.same({}, kinds_of(support.open(directory .. "store")))
+  end)
+end)
