@@ -103,10 +103,14 @@ void sdm_control_renew(sdm_control *c) {
   atomic_store(&c->unlinked, 0);
 }
 
+/* A read-only process outlives the writers, and takes an equal `commit` for the same stage. So that
+** number never repeats. It continues with an even one, which selects the first slot. */
 void sdm_control_reset(sdm_control *c, const uint8_t boot_id[SDM_BOOT_ID]) {
+  uint64_t commit = (c->commit | 1) + 1;
   c->counters.records_appended[0] = c->counters.records_appended[c->commit & 1];
   c->counters.bytes_appended[0] = c->counters.bytes_appended[c->commit & 1];
   memset(c, 0, sdm_control_valid(c, c->boot_id) ? offsetof(sdm_control, counters) : sizeof *c);
+  c->commit = commit;
   sdm_control_renew(c);
   c->version = VERSION;
   c->size = SDM_CONTROL_BYTES;

@@ -13,6 +13,24 @@ describe("a read-only handle opened before the writers", function()
   end)
   after_each(support.cleanup)
 
+  for title, counts in pairs { equal = { 2, 2, 2, 2 }, growing = { 1, 2, 3, 4 } } do
+    it("follows writers that each buffer records and exit, in " .. title .. " numbers", function()
+      local topic = assert(support.open(path, { readonly = true }):topic "t")
+      local read = topic:records { from = 1, follow = true, timeout_ms = 0 }
+      local offset = 0
+      for _, count in ipairs(counts) do
+        local writer = support.open(path)
+        for i = 1, count do assert(writer:topic("t"):append("k", offset + i)) end
+        for _ = 1, count do
+          offset = offset + 1
+          local found, _, value = read()
+          assert.same({ offset, tostring(offset) }, { found, value })
+        end
+        assert(writer:close())
+      end
+    end)
+  end
+
   local function follows(handle)
     assert.equal("a=1", support.words(handle:records()))
     local store = support.open(path)
