@@ -26,6 +26,13 @@ static bool has_kv_configs(const sdm_topic_entry *e) {
   return sets(e, "max.message.bytes", &d) && sets(e, "segment.bytes", &d);
 }
 
+/* A dict's marker remained when its topic's compaction was turned off. */
+static int is_dict(const sdm_store *s, const sdm_topic_entry *e) {
+  sdm_described policy;
+  bool is_log = sets(e, "cleanup.policy", &policy) && !(policy.value.integer & SDM_POLICY_COMPACT);
+  return is_log ? 0 : sdm_has_dict_marker(&s->env, e);
+}
+
 /* Returns the kind, or a failure. */
 static int former_kind(const sdm_store *s, const sdm_topic_entry *e) {
   sdm_topic_kind named = sdm_kind_by_suffix(e->name);
@@ -33,7 +40,7 @@ static int former_kind(const sdm_store *s, const sdm_topic_entry *e) {
     int rc = sdm_is_owned_topic(s, e) ? 1 : sdm_has_bookkeeping_marker(&s->env, e);
     if (rc != 0) return rc < 0 ? rc : (int)named;
   }
-  int rc = sdm_has_dict_marker(&s->env, e);
+  int rc = is_dict(s, e);
   if (rc != 0) return rc < 0 ? rc : SDM_KIND_DICT;
   rc = has_kv_configs(e) ? 1 : sdm_has_kv_marker(&s->env, e);
   if (rc != 0) return rc < 0 ? rc : SDM_KIND_TABLE;

@@ -187,7 +187,7 @@ for _, archive in ipairs(disk.fixtures "kinds") do
   describe("the kinds in " .. archive, function() describe_kinds(archive) end)
 end
 
-describe("a user's topic that is named as a queue's state", function()
+describe("a topic that only resembles one with a kind", function()
   local old = releases.build(releases.COMMITS["0.9.0"])
   if not old then return pending "the git history lacks release 0.9.0" end
   after_each(support.cleanup)
@@ -209,13 +209,21 @@ describe("a user's topic that is named as a queue's state", function()
     return directory
   end
 
-  it("does not stop the conversion while its tier is unreachable", function()
+  it("if named as a state, does not stop the conversion while its tier is unreachable", function()
     local directory = write "tiered"
     assert(os.rename(directory .. "tier", directory .. "away"))
     assert.same({}, kinds_of(support.open(directory .. "store")))
   end)
 
-  it("gets no kind if it is corrupt", function()
+  it("gets no kind if it was a dict before its compaction was turned off", function()
+    local directory = extract "kinds-5-closed-0.9.0.tar.gz"
+    local _, status = releases.sediment(old, directory,
+      "topics sessions --set cleanup.policy=delete --set policy.script=")
+    assert.equal(0, status)
+    assert.is_nil(kinds_of(support.open(directory .. "store")).sessions)
+  end)
+
+  it("if named as a state, gets no kind when it is corrupt", function()
     local directory = write "local"
     local segment = directory .. "store/device.state-0/" .. disk.log(0)
     disk.write(segment, (disk.read(segment):gsub("on", "no")))

@@ -92,6 +92,22 @@ describe("a topic's kind", function()
     end)
   end
 
+  it("is not kept by a mirror that turns compaction off, to keep a table's history", function()
+    assert(assert(store:kv "t"):put("a", "1"))
+    local to = sites.new()
+    local config = { cleanup_policy = "delete", retention_ms = -1 }
+    sites.mirror({ store = store }, to, nil, { config = config })
+    assert.equal("none", kind("t", to.store))
+  end)
+
+  it("is lost by a table or a dict whose compaction is turned off", function()
+    assert(store:kv "kv" and Dict.new(store, "dict"))
+    for _, name in ipairs { "kv", "dict" } do
+      assert(store:topic(name):alter { cleanup_policy = "delete" })
+      assert.equal("none", kind(name))
+    end
+  end)
+
   describe("makes a tombstone wait for a group", function()
     local function outlasts_two_days(config)
       local topic = assert(store:topic("t", config))
