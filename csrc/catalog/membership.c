@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "log/attach.h"
 #include "log/journal/page.h"
 #include "os/disk.h"
 #include "os/page_layout.h"
@@ -94,16 +95,23 @@ static int begin_incarnation(sdm_store *s, uint64_t inode) {
   return 0;
 }
 
+static int in_use_by_other_version(const char *root) {
+  return sdm_fail(SDM_LOCKED,
+                  "%s is in use by a process with another version of Sediment; to upgrade, stop "
+                  "every process that has the store open, then start them again (nginx needs a "
+                  "restart, not a reload; see docs/upgrading.md)",
+                  root);
+}
+
+int sdm_membership_check_version(sdm_fs *fs, const char *root) {
+  uint32_t version = sdm_live_page_version(fs, root);
+  return version == 0 || version == VERSION ? 0 : in_use_by_other_version(root);
+}
+
 static int join_incarnation(sdm_store *s, uint64_t inode) {
   const sdm_store_control *c = s->control;
   bool recognized = memcmp(c->magic, MAGIC, sizeof MAGIC) == 0;
-  if (recognized && c->version != VERSION) {
-    return sdm_fail(SDM_LOCKED,
-                    "%s is in use by a process with another version of Sediment; to upgrade, stop "
-                    "every process that has the store open, then start them again (nginx needs a "
-                    "restart, not a reload; see docs/upgrading.md)",
-                    s->env.root);
-  }
+  if (recognized && c->version != VERSION) return in_use_by_other_version(s->env.root);
   if (recognized && sdm_layout_is_foreign(&c->checkpoint_lock)) {
     return sdm_fail(SDM_LOCKED,
                     "%s is in use by a process of another CPU architecture; close the store there "

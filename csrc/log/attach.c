@@ -36,6 +36,11 @@ void sdm_live_boot_id(sdm_fs *fs, const char *root, uint8_t boot_id[SDM_BOOT_ID]
   if (sdm_layout_is_foreign(&header.first_lock)) boot_id[0] ^= 0xff;
 }
 
+uint32_t sdm_live_page_version(sdm_fs *fs, const char *root) {
+  root_header header;
+  return has_live_writer(fs, root) && read_root_header(fs, root, &header) ? header.version : 0;
+}
+
 static bool is_this_boot(const sdm_log *l, const uint8_t *boot_id) {
   uint8_t own[SDM_BOOT_ID];
   if (l->env) return memcmp(boot_id, l->env->boot_id, SDM_BOOT_ID) == 0;

@@ -17,4 +17,7 @@ int sdm_attach_leftover_page(sdm_log *l);
 /* Overwrites `boot_id` with that of the store's writers, if one is running. */
 void sdm_live_boot_id(sdm_fs *fs, const char *root, uint8_t boot_id[SDM_BOOT_ID]);
 
+/* Returns the version of the root control page if a writer is running, and otherwise 0. */
+uint32_t sdm_live_page_version(sdm_fs *fs, const char *root);
+
 #endif

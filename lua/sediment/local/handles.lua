@@ -8,6 +8,7 @@ local closed = require "sediment.base.closed"
 local core = require "sediment.core"
 local deferred = require "sediment.topic.deferred"
 local errors = require "sediment.base.errors"
+local pending = require "sediment.topic.pending"
 local queue_holds = require "sediment.local.queue_holds"
 local shortened = require "sediment.topic.shortened_retention"
 local tasks = require "sediment.scheduler.tasks"
@@ -69,6 +70,11 @@ local function open_declared(topic, yields)
   return true
 end
 
+-- A job relies on the pending objects of its script's appends, and a failed open returns none.
+local function is_jobs_append(method)
+  return method == "append_async" and pending.calling_owner() ~= nil
+end
+
 --- The method for a row of api/methods.lua, whose plain method is `plain`.
 ---@param row table
 ---@param plain function
@@ -90,7 +96,7 @@ function handles.forward(row, plain)
     if waits and not tasks.await_topics(self.scheduler, core.life(object)) then
       object, message, code = closed()
     end
-    if not object and row.is_iterator then errors.fail(code, message) end
+    if not object and (row.is_iterator or is_jobs_append(name)) then errors.fail(code, message) end
     if not object then return nil, message, code end
     if row.takes_handle then
       local first, second = ...
@@ -128,8 +134,10 @@ end
 ---@param self table
 ---@return any, string?, string?
 function handles.open(self)
-  if self.scheduler:before_fork "open" then return true end
-  return plain_store(self, "open")
+  if not self.scheduler:before_fork "open" then return plain_store(self, "open") end
+  if self.options and self.options.readonly then return true end
+  -- A master that fails here leaves the old workers serving, whereas its own would get `locked`.
+  return core.check_writers(self.path)
 end
 
 return handles
