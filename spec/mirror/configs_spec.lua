@@ -19,6 +19,7 @@ local ROWS = {
   ["max.compaction.lag.ms"] = { HOUR },
   ["min.cleanable.dirty.ratio"] = { 0.25 },
   ["key.expiry"] = { true },
+  ["kind"] = { "table", policy = "compact" },
   ["partitioner"] = { "crc32" },
   ["policy.script"] = { "script", policy = "compact" },
   ["policy.interval.ms"] = { DAY },

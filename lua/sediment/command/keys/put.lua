@@ -88,7 +88,7 @@ function put.execute(given)
     if not topic then
       text.complain("sediment put", ("created the compacted topic '%s'"):format(given.topic))
     end
-    if not given.value_format and topic_kind.of(state.topic) == "dict" then
+    if topic and not given.value_format and topic_kind.of(topic) == "dict" then
       errors.fail("policy", "topic '%s': %s, or pass --value-format string to store VALUE as it is",
         given.topic, dict_topic.ADVICE)
     end
