@@ -270,7 +270,8 @@ describe("an ordered table", function()
     support.finalized(read)
     assert.matches("use after close", raised(function()
       for i = 1, 1e5 do
-        for _, value in state:range { prefix = "k" } do assert(#(value .. i) > 2000) end
+        -- LuaJIT interns strings, so only distinct ones drive the collector.
+        for key, value in state:range { prefix = "k" } do assert(#(value .. key .. i) > 2000) end
       end
     end))
   end)
