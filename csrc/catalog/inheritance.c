@@ -12,14 +12,13 @@ static bool are_equal(const sdm_config_set *a, const sdm_config_set *b, size_t i
   return sdm_config_outlasts(a, b, i) && sdm_config_outlasts(b, a, i);
 }
 
-/* A topic stores only what differs from the store's defaults. */
+/* A topic stores only what differs from the store's defaults. A built-in value can depend on the
+** topic, so a value that is set never counts as equal to one. */
 static void inherit(sdm_config_set *topic, const sdm_config_set *from, const sdm_config_set *store,
                     size_t i) {
-  sdm_described value;
-  sdm_config_describe(from, NULL, i, &value);
-  bool differs = !are_equal(from, store, i);
+  bool differs = !are_equal(from, store, i) || (from->has[i] && !store->has[i]);
   sdm_config_copy_row(topic, differs ? from : &EMPTY, i);
-  if (differs) topic->integer[i] = value.value.integer; /* It may be the built-in one. */
+  if (differs) topic->integer[i] = sdm_config_integer(from, i); /* It may be the built-in one. */
   topic->has[i] = topic->inherited[i] = differs;
 }
 

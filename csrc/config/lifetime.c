@@ -22,16 +22,10 @@ static order order_of(size_t i) {
   return UNRELATED;
 }
 
-static int64_t integer_of(const sdm_config_set *set, size_t i) {
-  sdm_described row;
-  sdm_config_describe(set, NULL, i, &row);
-  return row.value.integer;
-}
-
 bool sdm_config_limits_lifetime(size_t i) { return order_of(i) != UNRELATED; }
 
 bool sdm_config_outlasts(const sdm_config_set *a, const sdm_config_set *b, size_t i) {
-  int64_t x = integer_of(a, i), y = integer_of(b, i);
+  int64_t x = sdm_config_integer(a, i), y = sdm_config_integer(b, i);
   switch (order_of(i)) {
   case LARGER: return x >= y;
   case LARGER_OR_NEGATIVE: return x < 0 || (y >= 0 && x >= y);
@@ -45,7 +39,7 @@ void sdm_config_extend(sdm_config_set *set, const sdm_config_set *other, size_t 
   if (sdm_config_outlasts(other, set, i)) {
     sdm_config_copy_row(set, other, i);
   } else if (order_of(i) == FEWER_BITS && !sdm_config_outlasts(set, other, i)) {
-    set->integer[i] = integer_of(set, i) & integer_of(other, i);
+    set->integer[i] = sdm_config_integer(set, i) & sdm_config_integer(other, i);
     set->has[i] = true;
   }
 }

@@ -21,11 +21,24 @@ static int give_id(sdm_topics_file *topics) {
   return sdm_draw_id(&topics->store_id);
 }
 
+void sdm_convert_retention(sdm_topic_entry *e, const sdm_saved_defaults *defaults) {
+  enum { WEEK_MS = 7 * 24 * 3600000 };
+  sdm_config_inherit_if_unset(&e->config, &defaults->configs, "retention.ms", WEEK_MS);
+}
+
+/* Saved as a topic's own, the former built-in values would override the store's later defaults. */
+static void keep_built_ins(sdm_topic_entry *e, const sdm_saved_defaults *defaults) {
+  sdm_convert_retention(e, defaults);
+  sdm_config_inherit_if_unset(&e->config, &defaults->configs, "max.compaction.lag.ms", INT64_MAX);
+}
+
 int sdm_convert_topics(const sdm_store *s, sdm_topics_file *topics) {
   int rc = give_id(topics);
   for (size_t i = 0; rc == 0 && i < topics->count; i++) {
     sdm_topic_entry *e = topics->entries[i];
-    if (e->state == SDM_TOPIC_LIVE) rc = sdm_convert_kind(s, e);
+    if (e->state != SDM_TOPIC_LIVE) continue;
+    keep_built_ins(e, &topics->defaults);
+    rc = sdm_convert_kind(s, e);
   }
   return rc;
 }

@@ -18,6 +18,7 @@
 #include "store/background.h"
 #include "store/cleaners.h"
 #include "store/election.h"
+#include "store/flush_pass.h"
 #include "store/groups/holds.h"
 #include "store/table/sweep.h"
 #include "store/upkeep.h"
@@ -32,6 +33,7 @@ struct sdm_background {
   sdm_tier_thread *tier;
   sdm_sweeper sweeper;
   bool is_sweeping;                        /* more keys have expired than the last tick could delete */
+  sdm_flush_pass flushes;
   int64_t started_ms;                      /* delays count from here, so that a change of leader does not restart them */
   sdm_cleaners *cleaners;                  /* the round that is going on */
   int64_t next_retention, next_cleaning, next_checkpoint, next_flush, next_release, next_space, next_upload;   /* by the monotonic clock */
@@ -49,7 +51,6 @@ static bool due(int64_t *next, int64_t interval_ms) {
 /* What the jobs of one tick have in common. */
 typedef struct schedule {
   sdm_options options;
-  bool flush;
   sdm_store *store;
 } schedule;
 
@@ -73,7 +74,6 @@ static void timers_job(const schedule *t, sdm_log *l, int64_t now) {
   sdm_log_get_config(l, &cfg);
   sdm_log_age(l, &cfg, l->env->linger_ms, now, &report);
   if (atomic_load(&l->control->undigested) >= 0 && !sdm_log_defer(l)) sdm_log_finish_segment(l);
-  if (t->flush) sdm_log_flush_if_due(l, &cfg, now, &report);
   l->timers_idle.until_ms = next_visit(t, now, sdm_log_next_timer(l, &cfg, now));
 }
 
@@ -153,6 +153,12 @@ void sdm_release_old_files(sdm_store *s) {
   sdm_logs_unref(logs, count);
 }
 
+static void flush_due(sdm_background *b, const sdm_options *o) {
+  int64_t interval_ms = o->flush_scheduler_interval_ms < TICK_MAX_MS ? o->flush_scheduler_interval_ms : TICK_MAX_MS;
+  if (!sdm_flush_pass_is_running(&b->flushes) && due(&b->next_flush, interval_ms)) sdm_flush_pass_begin(&b->flushes, b->store);
+  sdm_flush_pass_step(&b->flushes, b->store);
+}
+
 static void work(sdm_background *b) {
   sdm_store *s = b->store;
   sdm_options o = sdm_store_copy_options(s);
@@ -163,13 +169,14 @@ static void work(sdm_background *b) {
   b->is_sweeping = leads && sdm_sweeper_step(&b->sweeper, s, sdm_store_now(s));
   if (!leads) {
     sdm_sweeper_clear(&b->sweeper);
+    sdm_flush_pass_end(&b->flushes);
     return;
   }
   sdm_store_restore_metadata(&s->env, NULL);
   sdm_store_update_logs(s, sdm_store_now(s));
-  int64_t flush_interval = o.flush_scheduler_interval_ms < TICK_MAX_MS ? o.flush_scheduler_interval_ms : TICK_MAX_MS;
-  schedule t = {o, due(&b->next_flush, flush_interval), s};
+  schedule t = {o, s};
   bool is_idle = each_log(b, &t, needs_timers, timers_job) && uptime >= START_MS;
+  flush_due(b, &o);
   sdm_journal_maintain(s, SDM_TRIM_IF_DUE);
   bool full = due(&b->next_space, FULL_DISK_MS) && sdm_reserve_disk_is_full(&s->env);
   if (full || (uptime >= o.initial_task_delay_ms && due(&b->next_retention, o.retention_check_interval_ms))) {
@@ -198,9 +205,11 @@ static void run_tier(sdm_background *b) {
   b->next_upload = sdm_add_sat(sdm_monotonic_ms(), sdm_store_copy_options(s).remote_task_interval_ms);
 }
 
+static bool has_backlog(const sdm_background *b) { return b->is_sweeping || sdm_flush_pass_is_running(&b->flushes); }
+
 static void *run(void *argument) {
   sdm_background *b = argument;
-  while (sdm_worker_pause(&b->worker, b->is_sweeping ? 1 : tick_of(b->store))) {
+  while (sdm_worker_pause(&b->worker, has_backlog(b) ? 1 : tick_of(b->store))) {
     work(b);
     run_tier(b);
   }
@@ -232,6 +241,7 @@ void sdm_background_stop(sdm_store *s) {
   atomic_store(&s->env.stopping, true);    /* a cleaning gives up between two batches */
   sdm_worker_stop(&b->worker);
   sdm_sweeper_clear(&b->sweeper);
+  sdm_flush_pass_end(&b->flushes);
   sdm_tier_thread_stop(b->tier);
   if (b->cleaners) sdm_cleaners_end(b->cleaners);
   sdm_deferred_stop(&s->env);

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "convert/convert.h"
 #include "format/epochs.h"
 #include "tier/session.h"
 #include "tier/tier.h"
@@ -148,6 +149,7 @@ static int restore_topic(restore *r, sdm_topic_entry *e) {
   sdm_tier_topic *known = sdm_tier_record_topic(&r->record, &e->id, e->name);
   if (!known) return sdm_no_memory();
   known->partitions = e->partitions;
+  sdm_convert_retention(e, &r->topics.defaults);
   int rc = restore_kind(r, e);
   if (rc == 0) rc = restore_policy(r, e);
   for (int32_t p = 0; rc == 0 && p < e->partitions; p++) rc = restore_partition(r, e, p);
