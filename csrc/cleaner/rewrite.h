@@ -17,7 +17,8 @@ typedef struct sdm_rewrite {
   int64_t start;                         /* records before stay as they are, for the log starts here; where versions count */
   sdm_txn_pass *transactions;
   int64_t mapped_end;                    /* records from here on stay as they are */
-  int64_t bound;                         /* a batch that ends right before it stays even when it is empty */
+  int64_t bound;                         /* of the pass */
+  int64_t log_end;                       /* A batch that ends here stays even when it is empty, so that a broker finds this offset (KAFKA-20452). */
   int64_t erase_below;                   /* if above 0, the pass only drops the values before this offset (erase.h) */
   sdm_fate (*fate)(const void *context, const sdm_record *r); /* if set, it alone decides (ttl/reclaim.h) */
   const void *context;

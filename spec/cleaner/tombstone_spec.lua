@@ -63,7 +63,7 @@ describe("tombstones", function()
     assert.equal("x", (select(3, topic:records()())))
   end)
 
-  it("become an empty batch when the round ends with them", function()
+  it("become an empty batch when the log ends with them", function()
     local topic = compacted {}
     topic:append_batch { { key = "k", value = "v1", timestamp = 1700000000000 }, { key = "k", timestamp = 1700000000001 } }
     topic:roll()
@@ -72,6 +72,16 @@ describe("tombstones", function()
     local b = batches(topic)[1]
     assert.same({ 0, 1, 0, 61, 0, -1, 1700000000001 },
                 { b.base_offset, b.last_offset, b.count, b.size, b.attributes, b.base_timestamp, b.max_timestamp })
+  end)
+
+  it("leave no empty batch if a record follows (KAFKA-20452)", function()
+    local topic = compacted {}
+    topic:append_batch { { key = "k", timestamp = 1700000000001 } }
+    topic:roll()
+    topic:append_batch { { key = "next", value = "v", timestamp = 1700000000002 } }
+    clean(topic, 1700000100000)
+    assert.equal(1, clean(topic, 1700086500000).tombstones_removed)
+    assert.same({ 1, 1 }, { #batches(topic), batches(topic)[1].base_offset })
   end)
 
   it("go when now reaches the horizon, not before", function()

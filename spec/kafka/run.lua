@@ -12,6 +12,9 @@ local settings = {}                                         -- given before the 
 local broker = {}                                           -- the store's options, from the next opening on
 local partition, partitions = 0, nil                        -- which one is looked at; how many, if the script says so
 
+-- These are Kafka's values where the built-in ones differ and decide what is deleted.
+local KAFKA_DEFAULTS = { retention_ms = "7d", max_compaction_lag_ms = 9007199254740992 }
+
 local function out(...) io.write(string.format(...), "\n") end
 
 -- Runtime failures come back as nil, message, code; misuse is raised. Both become an "# error" line and the script goes on.
@@ -23,7 +26,9 @@ end
 local function open()
   if topic then return topic end
   if not store then
-    store = check(sediment.open(dir, { background = false, options = broker, clock = function() return clock end }))
+    store = check(sediment.open(dir, {
+      background = false, options = broker, defaults = KAFKA_DEFAULTS, clock = function() return clock end,
+    }))
   end
   if settings then settings.partitions = partitions end
   topic = check(store:topic(name, settings))

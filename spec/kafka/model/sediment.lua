@@ -104,11 +104,11 @@ end
 local BIG = 2 ^ 53
 local DEFAULTS = {
   ["cleanup.policy"] = "delete", ["segment.bytes"] = 1073741824, ["segment.ms"] = 604800000, ["segment.jitter.ms"] = 0,
-  ["segment.index.bytes"] = 10485760, ["index.interval.bytes"] = 4096, ["retention.bytes"] = -1, ["retention.ms"] = 604800000,
+  ["segment.index.bytes"] = 10485760, ["index.interval.bytes"] = 4096, ["retention.bytes"] = -1, ["retention.ms"] = -1,
   ["file.delete.delay.ms"] = 60000, ["delete.retention.ms"] = 86400000, ["min.cleanable.dirty.ratio"] = 0.5,
-  ["min.compaction.lag.ms"] = 0, ["max.compaction.lag.ms"] = BIG, ["max.message.bytes"] = 1048588,
+  ["min.compaction.lag.ms"] = 0, ["max.compaction.lag.ms"] = 604800000, ["max.message.bytes"] = 1048588,
   ["message.timestamp.type"] = "CreateTime", ["message.timestamp.before.max.ms"] = BIG, ["message.timestamp.after.max.ms"] = 3600000,
-  ["compression.type"] = "producer", ["flush.messages"] = BIG, ["flush.ms"] = BIG, ["preallocate"] = false,
+  ["compression.type"] = "producer", ["flush.messages"] = BIG, ["flush.ms"] = 1000, ["preallocate"] = false,
 }
 local UNITS = { ms = 1, s = 1000, m = 60000, h = 3600000, d = 86400000, w = 604800000,
                 B = 1, KiB = 1024, MiB = 1048576, GiB = 1073741824, kB = 1000, MB = 1000000, GB = 1000000000 }
@@ -256,7 +256,7 @@ local function latest_offsets(p, first, bound)
   return map
 end
 
-local function clean_segments(group, keep, bound, now, cfg, report)    -- one new segment for a group of old ones
+local function clean_segments(group, keep, log_end, now, cfg, report)    -- one new segment for a group of old ones
   local last = group[#group]
   local out = new_segment(group[1].base, last.created)
   out.modified = last.modified
@@ -275,7 +275,7 @@ local function clean_segments(group, keep, bound, now, cfg, report)    -- one ne
         batch.max_timestamp = b.append_time and b.max_timestamp or newest(kept)
         if changed then measure(batch) else batch.size = b.size end
         put(out, batch)
-      elseif b.last + 1 == bound then          -- the last batch of the round stays, empty, with what it knows
+      elseif b.last + 1 == log_end then        -- the last batch of the log stays, empty, with what it knows
         put(out, { base = b.base, last = b.last, records = {}, size = HEADER, max_timestamp = b.max_timestamp,
                    append_time = b.append_time })
       end
@@ -321,7 +321,7 @@ local function purge(p, cfg, first, now, report)
       if r.offset >= first or not expired(r, b, now) then return true end
       drop_tombstone(p, r, report)
       return false
-    end, first, now, cfg, report)
+    end, p.end_offset, now, cfg, report)
   end)
   return true
 end
@@ -335,7 +335,7 @@ local function clean(p, cfg, first, bound, now, report)
       if not expired(r, b, now) then return true end
       drop_tombstone(p, r, report)
       return false
-    end, bound, now, cfg, report)
+    end, p.end_offset, now, cfg, report)
   end)
   p.dirty = bound
 end
@@ -385,6 +385,10 @@ function Topic:describe()
     if set ~= nil then out[name] = { value = set, source = "topic" }
     elseif common ~= nil then out[name] = { value = common, source = "store" }
     else out[name] = { value = default, source = "default" } end
+  end
+  local lag = out["max.compaction.lag.ms"]
+  if lag.source == "default" then
+    lag.value = math.max(lag.value, out["min.compaction.lag.ms"].value, out["segment.ms"].value)
   end
   return out
 end
