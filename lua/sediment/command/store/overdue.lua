@@ -17,7 +17,8 @@ local PAUSE_MS, PAUSE_FACTOR = 10000, 100 -- Checking takes at most 1% of the co
 local NOTICE = "warning: retention is overdue in topic '%s', and no process maintains the store " ..
   "%s; run `sediment maintain` regularly, or keep the store open in a program"
 local DAY_MS = 86400000
-local UNCOMPACTED = "warning: compaction is overdue in topic '%s'; run `sediment maintain` regularly"
+local UNCOMPACTED = "warning: compaction is overdue in topic '%s'; run `sediment maintain` " ..
+  "regularly"
 
 local function has_expired_segment(topic, now)
   if not must(topic:config())["cleanup.policy"]:find "delete" then return false end
