@@ -66,6 +66,7 @@ bench:  ## run the local benchmarks, against the machine's limits and other stor
 	@$(MAKE) bench-reads
 	@$(MAKE) bench-lookups
 	@$(MAKE) bench-wakeups
+	@$(MAKE) bench-flushes
 	@$(MAKE) bench-nginx
 	@$(MAKE) bench-shipping
 
@@ -199,6 +200,13 @@ bench-wakeups:  ## measure idle wake-ups and the delay of a tailing reader
 	@$(MAKE) $(PARALLEL) built
 	@eval "$$(sh tools/env.sh '$(LUAJIT)')"; \
 	  LUA_PATH="spec/?.lua;spec/support/?.lua;$$LUA_PATH" '$(LUAJIT)' bench/wakeups/init.lua
+
+.PHONY: bench-flushes
+bench-flushes:  ## measure what the syncs of 1,000 busy partitions cost other work (SECONDS=10)
+	@$(CHECK_NUMBERS)
+	@$(MAKE) $(PARALLEL) built
+	@mkdir -p build/bench/data; eval "$$(sh tools/env.sh '$(LUAJIT)')"; \
+	  '$(LUAJIT)' bench/flushes.lua build/bench/data '$(or $(SECONDS),10)'
 
 .PHONY: bench-changelogs
 bench-changelogs:  ## compare the decoders and Debezium's events with lua-cjson

@@ -25,7 +25,8 @@ end
 for _, name in ipairs(assert(store:topics())) do
   local lines = {}
   for config, value in pairs(assert(store:topic(name)):config()) do
-    if config ~= "kind" then lines[#lines + 1] = ("%s %s=%s"):format(name, config, value) end
+    local is_compared = config ~= "kind" and config ~= "flush.ms"
+    if is_compared then lines[#lines + 1] = ("%s %s=%s"):format(name, config, value) end
   end
   table.sort(lines)
   print(table.concat(lines, "\n"))
