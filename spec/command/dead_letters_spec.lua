@@ -39,6 +39,60 @@ describe("a dead letter", function()
     end)
   end
 
+  describe("in a store whose defaults delete records", function()
+    local KEPT = { "delete", -1, -1, "" }
+
+    before_each(function()
+      assert(store:policy("p", "return { segment = function() return 'delete' end }"))
+      assert(store:set_defaults { retention_ms = "1d", retention_bytes = 9, policy_script = "p" })
+    end)
+
+    local function retention_of(name)
+      local config = assert(store:topic(name)):config()
+      return {
+        config["cleanup.policy"], config["retention.ms"], config["retention.bytes"],
+        config["policy.script"],
+      }
+    end
+
+    it("is kept in a new topic", function()
+      fail_on("k", "v")
+      assert.same(KEPT, retention_of "dead")
+    end)
+
+    it("follows the defaults in an existing topic", function()
+      assert(store:topic("dead", {}))
+      fail_on("k", "v")
+      assert.same({ "delete", 86400000, 9, "p" }, retention_of "dead")
+    end)
+
+    it("is kept if it is a late record", function()
+      local topic = assert(store:topic("t", {}))
+      for _, ms in ipairs { 0, 60000, 60001, 10000 } do
+        assert(topic:append("k", "v", { timestamp = 1700000000000 + ms }))
+      end
+      commands.write [[return { topics = { "t" },
+        windows = { w = { size_ms = 50000, grace_ms = 0, on_close = function() end } },
+        on_record = function(r, db) db.w:add(r.key, r, function() return 1 end) end }]]
+      assert.equal(0, select(3, commands.run "-q"))
+      assert.same(KEPT, retention_of "w.late")
+    end)
+
+    it("has only the retention that the script defines", function()
+      local SCRIPT = [[return { group = "g", dead_letter = "dead", on_record = function() end,
+        topics = { t = {}, dead = { ["retention.ms"] = 5000 } } }]]
+      local function run_hosted()
+        assert(assert(store:job(assert(load(SCRIPT))())):close())
+      end
+      commands.write(SCRIPT)
+      for _, run in ipairs { function() commands.run "-q" end, run_hosted } do
+        run()
+        assert.same({ "delete", 5000, -1, "" }, retention_of "dead")
+        assert(store:delete_topic "dead")
+      end
+    end)
+  end)
+
   it("has an oversize message truncated between characters", function()
     local said, letter, headers = fail_on("k", "v", nil, "('€'):rep(1e6)")
     assert.same({ "", "v" }, { said, letter.value })

@@ -1,6 +1,7 @@
 -- Which configs are left out when a cluster rejects some. kafka/hosted_spec.lua uses a real broker.
 local core = require "sediment.core"
 local optional_limits = require "sediment.topic.optional_limits"
+local set_aside = require "sediment.topic.set_aside"
 
 local KV_TUNING = {
   "segment.bytes", "max.message.bytes", "flush.ms", "max.compaction.lag.ms", "delete.retention.ms",
@@ -56,6 +57,16 @@ describe("optional limits", function()
       assert.is_true(attempts <= 32)
     end)
   end
+
+  it("leave a rejected retention of dead letters to the cluster", function()
+    for _, reject in pairs(REJECTIONS) do
+      local define = cluster({ "retention.ms" }, reject)
+      local config = set_aside.create(define, { segment_ms = 1 }, true)
+      assert.same({ ["cleanup.policy"] = "delete", ["retention.bytes"] = -1, segment_ms = 1 }, config)
+      local ok, created = pcall(set_aside.create, define, { ["retention.ms"] = 1 }, true)
+      assert.is_falsy(ok and created)
+    end
+  end)
 
   it("do not retry other failures", function()
     for _, fail in ipairs { error, function() return nil, "late", "timeout" end } do

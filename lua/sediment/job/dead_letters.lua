@@ -106,7 +106,7 @@ function Queue:flush()
   self.unflushed = false
 end
 
---- Opens the queue. A missing topic is created with the store's defaults.
+--- Opens the queue, whose topic internal_topics.lua has created.
 ---@param store sediment.store
 ---@param name string
 ---@param notify sediment.notify

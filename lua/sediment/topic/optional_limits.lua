@@ -13,17 +13,26 @@ local TUNING = {
 local TUNES_UP_TO = { ["delete.retention.ms"] = DAY_MS, ["min.compaction.lag.ms"] = 0 }
 
 -- Returns the keys that may be left out. If the rejection names exactly one, returns only that.
-local function suspects(config, rejection, required)
+local function suspects(config, rejection, optional)
   local keys, named = {}, {}
-  for _, name in ipairs(TUNING) do
+  for _, name in ipairs(optional) do
     local key = config[name] and name or name:gsub("%.", "_")
     local value, limit = config[key], TUNES_UP_TO[name]
-    if value and name ~= required and (not limit or (tonumber(value) or math.huge) <= limit) then
+    if value and (not limit or (tonumber(value) or math.huge) <= limit) then
       keys[#keys + 1] = key
       if rejection:find(name, 1, true) then named[#named + 1] = key end
     end
   end
   return #named == 1 and named or keys
+end
+
+local function optional_names(required, preferences)
+  local names = {}
+  for _, name in ipairs(TUNING) do
+    if name ~= required then names[#names + 1] = name end
+  end
+  for _, name in ipairs(preferences or {}) do names[#names + 1] = name end
+  return names
 end
 
 -- INVALID_CONFIG is raised as a usage error, which names the request.
@@ -38,21 +47,23 @@ end
 ---@param config table<string, any> none of them may be the user's own choice
 ---@param define fun(config: table): any, string?, string?
 ---@param required? string a tuning config that must stay
+---@param preferences? string[] other configs that may be left out
 ---@return any result, string? message, string? code
-return function(config, define, required)
+return function(config, define, required, preferences)
+  local optional = optional_names(required, preferences)
   local queue, seen = { config }, {}
   local bare = config
-  for _, key in ipairs(suspects(config, "", required)) do bare = check.copy_with(bare, key, nil) end
+  for _, key in ipairs(suspects(config, "", optional)) do bare = check.copy_with(bare, key, nil) end
   for i = 1, MAX_ATTEMPTS - 1 do
     local given = queue[i]
-    if #suspects(given, "", required) == 0 then break end
+    if #suspects(given, "", optional) == 0 then break end
     local ok, result, message, code = pcall(define, given)
     local rejection = rejection_of(ok, result, message, code)
     if not (ok or rejection) then error(result, 0) end
     if not rejection then return result, message, code end
-    for _, key in ipairs(suspects(given, rejection, required)) do
+    for _, key in ipairs(suspects(given, rejection, optional)) do
       local fewer = check.copy_with(given, key, nil)
-      local id = table.concat(suspects(fewer, "", required), " ")
+      local id = table.concat(suspects(fewer, "", optional), " ")
       if not seen[id] then queue[#queue + 1] = fewer end
       seen[id] = true
     end

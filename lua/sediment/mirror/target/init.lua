@@ -6,6 +6,7 @@ local errors = require "sediment.base.errors"
 local optional_limits = require "sediment.topic.optional_limits"
 local record_size = require "sediment.topic.record_size"
 local scan = require("sediment.copy.reader").scan
+local set_aside = require "sediment.topic.set_aside"
 local source_header = require "sediment.metadata.source_header"
 local tasks = require "sediment.scheduler.tasks"
 local transaction = require "sediment.transaction"
@@ -47,17 +48,28 @@ local function kafka() return require "sediment.kafka.core" end
 ---@return string
 function Target.key_of(topic, source_id) return topic .. "/" .. (source_id or "") end
 
+---@private
+---@param name string
+---@param config table
+---@return any topic, string? message, string? code
+function Target:create(name, config)
+  if not self.is_cluster then return tasks.define_topic(self.store, name, config) end
+  local define = require("sediment.kafka.internal_topics").define
+  return define(self.store, name, config, must(kafka().replicas(self.log.topic)))
+end
+
 --- Opens another topic that commits write to.
 ---@param name string
 ---@param config table if it is missing
+---@param is_set_aside? boolean it is for dead letters
 ---@return any
-function Target:open_or_create(name, config)
+function Target:open_or_create(name, config, is_set_aside)
+  local function create(given) return self:create(name, given) end
   local topic, message, code = self.store:topic(name)
-  if code == "unknown_topic" and self.is_cluster then
-    local define = require("sediment.kafka.internal_topics").define
-    topic, message, code = define(self.store, name, config, must(kafka().replicas(self.log.topic)))
+  if code == "unknown_topic" and is_set_aside then
+    topic, message, code = set_aside.create(create, config, self.is_cluster)
   elseif code == "unknown_topic" then
-    topic, message, code = tasks.define_topic(self.store, name, config)
+    topic, message, code = create(config)
   end
   self.topics[name] = must(topic, message, code)
   return topic
@@ -113,8 +125,7 @@ function Target.open(store, source, settings, context)
   self.progress_topic = ProgressTopic.open(self)
   if settings.dead_letter then
     local bytes = math.min(math.max(source.config["max.message.bytes"], MIB) + MIB, 1024 * MIB)
-    local config = { cleanup_policy = "delete", max_message_bytes = bytes }
-    self:open_or_create(settings.dead_letter, config)
+    self:open_or_create(settings.dead_letter, { max_message_bytes = bytes }, true)
   end
   return self
 end
