@@ -107,6 +107,29 @@ describe("the target of a copy or a mirror", function()
     end
   end)
 
+  it("gets the source's built-in retention, whatever the target's default is", function()
+    local source = sites.new {}
+    for _, send in ipairs { sites.copy, sites.mirror } do
+      local target = sites.new()
+      assert(target.store:set_defaults { retention_ms = HOUR })
+      send(source, target)
+      assert.equal(source.topic:config()["retention.ms"], target.topic:config()["retention.ms"])
+    end
+  end)
+
+  it("gets a broker's default retention, even a short one", function()
+    local heir = { own = {}, source = { ["retention.ms"] = HOUR }, is_cluster = false }
+    assert.equal(HOUR, inheritance.configs(heir)["retention.ms"])
+  end)
+
+  it("has a topic for dead letters without retention", function()
+    local source, target = sites.new {}, sites.new()
+    assert(target.store:set_defaults { retention_ms = HOUR, retention_bytes = MIB })
+    sites.mirror(source, target, "id", { dead_letter = "dead" })
+    local config = assert(target.store:topic "dead"):config()
+    assert.same({ -1, -1 }, { config["retention.ms"], config["retention.bytes"] })
+  end)
+
   it("accepts old, large and stamped records from a mirror", function()
     local source =
       sites.new { max_message_bytes = 3 * MIB, message_timestamp_type = "LogAppendTime" }
@@ -119,7 +142,7 @@ describe("the target of a copy or a mirror", function()
   end)
 
   for pattern, configs in pairs {
-    ["keeps %(retention.ms=7d%)"] = { { cleanup_policy = "compact" }, {} },
+    ["keeps %(retention.ms=7d%)"] = { { cleanup_policy = "compact" }, { retention_ms = "7d" } },
     ["keeps %(retention.ms=1d%)"] = { {}, { retention_ms = DAY } },
     ["keeps %(retention.bytes=1000%)"] = { {}, { retention_bytes = 1000 } },
     ["keeps %(cleanup.policy=compact%)"] = { {}, { cleanup_policy = "compact" } },
@@ -151,7 +174,7 @@ describe("the target of a copy or a mirror", function()
   end
 
   it("gets a warning while either side's configs call for one", function()
-    local source, target = sites.new {}, sites.new {}
+    local source, target = sites.new { retention_ms = DAY }, sites.new { retention_ms = DAY }
     local mirror =
       assert(sediment.mirror { source = source.store, target = target.store, topic = "t" })
     local stderr = io.stderr
@@ -189,7 +212,7 @@ describe("the target of a copy or a mirror", function()
       ["reject.*before.max.ms=1h"] = { { message_timestamp_before_max_ms = HOUR } },
       ["reject.*after.max.ms"] = { {}, { message_timestamp_after_max_ms = 1 } },
       ["reject.*max.message.bytes=1000"] = { {}, { max_message_bytes = 1000 } },
-      ["will delete.*retention.ms=7d"] = { { cleanup_policy = "compact" }, {} },
+      ["will delete.*retention.ms=7d"] = { { cleanup_policy = "compact" }, { retention_ms = "7d" } },
       ["will delete.*cleanup.policy=compact"] = { {}, { cleanup_policy = "compact" } },
       ["does not delete them"] = { { key_expiry = true }, { key_expiry = false } },
     } do

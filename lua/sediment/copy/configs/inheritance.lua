@@ -8,10 +8,17 @@ local RECORD_BYTES = 16 * MIB
 
 ---@class sediment.copy.new_topic
 ---@field own table<string, any> the source's own configs, and the saved defaults that count as such
----@field source? table<string, any> all of the source's configs, for a mirror or of a cluster
+---@field source? table<string, any> all of the source's configs, unless it is a partition directory
 ---@field is_mirror? boolean
 ---@field is_shared? boolean the mirror has a source id
 ---@field is_cluster boolean the target is
+
+---@class sediment.copy.config_rule
+---@field rule function
+---@field mirror? function
+---@field saved? boolean
+---@field usual? integer
+---@field effective? boolean
 
 local function copied(value) return value end
 local function never() return nil end
@@ -47,14 +54,14 @@ local function unlimited() return "forever" end
 --- `rule(value, topic)` returns the target's value, or nil for its default. `mirror` replaces it
 --- for a mirror. With `saved`, the source's saved default counts as its own value, because the
 --- target could otherwise delete at another time. So does a broker's default that is longer than
---- `usual`.
----@type table<string, { rule: function, mirror: function?, saved: boolean?, usual: integer? }>
+--- `usual`, and with `effective` any default.
+---@type table<string, sediment.copy.config_rule>
 inheritance.CONFIGS = {
   ["cleanup.policy"] = {
     rule = copied, saved = true,
     mirror = function(_, topic) return topic.source["cleanup.policy"] end, -- or a broker's default
   },
-  ["retention.ms"] = { rule = retention_ms, saved = true, usual = WEEK_MS },
+  ["retention.ms"] = { rule = retention_ms, saved = true, effective = true },
   ["retention.bytes"] = { rule = retention_bytes, saved = true },
   ["retention.groups"] = { rule = never },
   ["delete.retention.ms"] = { rule = copied, saved = true, usual = DAY_MS },
@@ -103,9 +110,10 @@ end
 
 local function value_in_source(name, row, topic)
   if topic.own[name] ~= nil then return topic.own[name] end
-  if not (row.usual and topic.source) then return nil end
-  local default = topic.source[name]
-  if default and (default < 0 or default > row.usual) then return default end
+  local default = topic.source and topic.source[name]
+  if row.effective then return default end
+  if not (row.usual and default) then return nil end
+  if default < 0 or default > row.usual then return default end
 end
 
 --- A config that only a cluster has is copied. The target may still be unable to have it.
