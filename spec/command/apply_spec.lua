@@ -51,6 +51,45 @@ describe("sediment apply", function()
     assert.equal("default", store:topic("visits"):describe()["retention.ms"].source)
   end)
 
+  local function rejects(pattern)
+    for _, flags in ipairs { {}, { "--dry-run" } } do
+      local said, complaint, status = apply(flags[1])
+      assert.same({ "", 1 }, { said, status })
+      assert.matches(pattern, complaint)
+    end
+    assert.same({ "t" }, store:topics())
+  end
+
+  it("rejects configs that leave out a topic's own policy script", function()
+    assert(open():policy("p", "return { key = function() end }"))
+    local topic = assert(store:topic("t", { cleanup_policy = "compact", policy_script = "p" }))
+    for _, configs in ipairs { "cleanup_policy = 'compact'", "partitions = 1" } do
+      write(("return { a = {}, t = { %s } }"):format(configs))
+      rejects 'policy_script = ""'
+    end
+    for _, configs in ipairs { "", "policy_script = 'p'" } do
+      write(("return { t = { %s } }"):format(configs))
+      support.succeeded(apply())
+    end
+    write "return { t = { cleanup_policy = 'compact' } }"
+    support.succeeded(apply("--reset", "--dry-run"))
+    support.succeeded(scripts.sediment(directory .. "/store", "topics", "t", "--set=segment.ms=1d"))
+    assert.equal("p", topic:config()["policy.script"])
+    write "return { t = { policy_script = '' } }"
+    support.succeeded(apply())
+    assert.equal("", topic:config()["policy.script"])
+    write "return { t = { cleanup_policy = 'compact' } }"
+    support.succeeded(apply())
+  end)
+
+  it("rejects a new retention that a topic's cleanup.policy would ignore", function()
+    assert(open():topic("t", { cleanup_policy = "compact" }))
+    write "return { a = {}, t = { retention_ms = '30d' } }"
+    rejects "cleanup_policy"
+    support.succeeded(apply "--reset")
+    assert.equal("delete", store:topic("t"):config()["cleanup.policy"])
+  end)
+
   it("accepts a byte order mark and any line ending, and rejects UTF-16 by name", function()
     for _, ending in ipairs { "\r", "\r\n" } do
       write("\239\187\191#!lua" .. ending .. "return { a = {} }")
@@ -76,7 +115,7 @@ describe("sediment apply", function()
     store:topic("visits", { segment_bytes = 1048576, min_cleanable_dirty_ratio = 0.25 })
     store:topic("old", {})
     write(TWO:gsub('"7d"', '"1d"') .. "")
-    local difference = "~ prices: partitions 2 -> 3\n~ prices: retention.ms 604800000 (default) -> 86400000\n" ..
+    local difference = "~ prices: partitions 2 -> 3\n~ prices: retention.ms -1 (default) -> 86400000\n" ..
       "  prices: segment.bytes 5000 is not in the file\n  old is not in the file\n"
     warns("adding partitions", difference .. "1 topic to be changed\n", "--dry-run")
     assert.equal(2, store:topic("prices"):partitions())
@@ -157,7 +196,7 @@ describe("sediment apply", function()
   it("compares values as they work", function()
     open():topic("prices", { partitions = 3, cleanup_policy = "compact", retention_ms = 7 * 24 * 3600 * 1000 })
     write [[return { prices = { retention_ms = "168h", ["cleanup.policy"] = "compact", segment_bytes = "1GiB",
-      flush_ms = "9223372036854775807", preallocate = false, min_cleanable_dirty_ratio = "0.5" } }]]
+      flush_messages = "9223372036854775807", preallocate = false, min_cleanable_dirty_ratio = "0.5" } }]]
     says "nothing to change\n"
   end)
 

@@ -53,13 +53,16 @@ describe("a destructive command", function()
     { { retention_ms = -1 }, "t = {}", "retention.ms", "--reset" },
     { {}, "t = { retention_bytes = 10 }", "retention.bytes" },
     { {}, "t = { cleanup_policy = 'compact' }", "all but the latest record" },
-    { COMPACT, "t = { cleanup_policy = 'compact,delete' }", "retention.ms.*30 records now" },
+    {
+      { cleanup_policy = "compact", retention_ms = "7d" },
+      "t = { cleanup_policy = 'compact,delete' }", "retention.ms.*30 records now",
+    },
     { COMPACT, "t = {}", "cleanup.policy", "--reset" },
     { COMPACT, "t = { delete_retention_ms = 1 }", "tombstones" },
     { COMPACT, "t = { partitions = 2 }", "warning.*moves keys" },
     { { policy_script = "p" }, "t = { policy_script = '' }", "policy.script" },
-    { {}, "t = { retention_ms = '30d', partitions = 2 }", "^$" },
-    { COMPACT, "t = { retention_ms = 1 }", "^$" },
+    { { retention_ms = "7d" }, "t = { retention_ms = '30d', partitions = 2 }", "^$" },
+    { COMPACT, "t = { retention_ms = 1, cleanup_policy = 'compact' }", "^$" },
   } do
     it(("apply { %s } reports %s"):format(case[2], case[3]), function()
       store:policy("p", POLICY)

@@ -35,6 +35,23 @@ it("log a config that shortens their retention, and no other", function()
   assert.same({}, logged(function() assert(store:topic(name):alter { retention_ms = "1m" }) end))
 end)
 
+it("reject a new retention that their cleanup.policy would ignore", function()
+  local topic, store, name = contract.topic { cleanup_policy = "compact" }
+  local before = topic:config()
+  for _, config in ipairs {
+    { retention_ms = "30d" }, { ["retention.bytes"] = 0 }, { retention_ms = "7d", partitions = 2 },
+  } do
+    assert.matches("cleanup_policy", fails("policy", store:topic(name, config)))
+  end
+  assert.same({ before, 1 }, { topic:config(), (topic:partitions()) })
+  assert(store:topic(name, { retention_ms = "forever", retention_bytes = -1 }))
+  assert(store:topic(name, { retention_ms = "30d", cleanup_policy = "compact" }))
+  assert(store:topic(name, { retention_ms = "30d", segment_ms = "1d" }))
+  fails("policy", store:topic(name, { retention_ms = "31d" }))
+  assert(topic:alter { retention_ms = "31d", cleanup_policy = "compact,delete" })
+  assert(store:topic(name, { retention_ms = "32d" }))
+end)
+
 it("are listed by name, in order", function()
   local store, mine = contract.open(), {}
   for _, first in ipairs { "b", "a", "c-1", "B", "a.b" } do

@@ -4,9 +4,11 @@
 -- store has and the file does not name, topics as well as configs, is left alone unless that was asked for.
 local core = require "sediment.core"
 local check = require "sediment.base.check"
+local ignored_retention = require "sediment.topic.ignored_retention"
 local policies = require "sediment.command.catalog.policies"
 local queue_holds = require "sediment.local.queue_holds"
 local queues = require "sediment.admin.monitoring.queues"
+local set_aside = require "sediment.topic.set_aside"
 local text = require "sediment.command.terminal.text"
 local errors = require "sediment.base.errors"
 
@@ -40,6 +42,18 @@ local function is_saved_by_use(config, value)
   return config == "kind" or config == "key.expiry" and value
 end
 
+local UNNAMED_SCRIPT = "topic '%s' has the policy script '%s', which the file does not name; add "
+  .. 'policy_script = "%s" to keep it, or policy_script = "" to remove it; nothing was changed'
+
+-- A script that was taken out of the file would otherwise go on deleting.
+local function check_script_named(definition, described)
+  local gives_configs = next(definition.config) or definition.partitions
+  if not gives_configs or definition.config["policy.script"] then return end
+  local script = described["policy.script"]
+  if not script or script.source ~= "topic" or script.value == "" then return end
+  errors.fail("policy", UNNAMED_SCRIPT, definition.name, script.value, script.value)
+end
+
 -- What of a topic differs: { kind = "alter", name=, set = { config = value }, reset = { config, ... }, lines = { text, ... } }; "same" when
 -- nothing does.
 local function compare(topic, definition, options, store)
@@ -64,6 +78,10 @@ local function compare(topic, definition, options, store)
         reset and "-> the store's default" or "is not in the file")
     end
   end
+  if options.declares and not reset then
+    check_script_named(definition, described)
+    if not definition.config["cleanup.policy"] then ignored_retention.check(name, described, set) end
+  end
   local other = replicas_differ(topic, definition, lines, options.only_tell)
   local differs = next(set) or back[1] or (other and options.only_tell)
   return { kind = differs and "alter" or "same", name = name, set = set, reset = back, lines = lines }
@@ -75,7 +93,7 @@ local function new_topic(definition)
   for _, config in ipairs(check.sorted_keys(definition.config)) do
     parts[#parts + 1] = config .. " " .. text.value(definition.config[config])
   end
-  return { kind = "make", name = definition.name, given = definition.given,
+  return { kind = "make", name = definition.name, given = definition.given, is_set_aside = definition.is_set_aside,
            lines = { ("+ %s: %s"):format(definition.name, table.concat(parts, ", ")) } }
 end
 
@@ -141,7 +159,8 @@ end
 --- What must be done: a list of steps, each with `kind` ("make", "alter", "delete", "same"; "put", "replace" for policy scripts), `name`
 --- and `lines` that show it. Nothing is changed. Without a store all is new. Options: all = true, also what is not defined is told; delete
 --- = true, such topics go; reset = true, such configs go back to their default; only_tell = true: no topic will be altered, so nothing of
---- that is refused. nil, message, code: also of what could not be done.
+--- that is refused; declares = true: a definition must name the policy that decides what its topic deletes. nil, message, code: also of
+--- what could not be done.
 function plan.make(store, definitions, options)
   local steps, why, what = policies.steps(store, definitions)
   if not steps then return nil, why, what end
@@ -158,9 +177,15 @@ end
 
 local function put_policy(store, step) return store:policy(step.name, step.text) end
 
+local function make_topic(store, step)
+  local function define(config) return store:topic(step.name, config) end
+  if not step.is_set_aside then return define(step.given) end
+  return set_aside.create(define, step.given, not check.is_local(store))
+end
+
 local PERFORM = {
   put = put_policy, replace = put_policy,
-  make = function(store, step) return store:topic(step.name, step.given) end,
+  make = make_topic,
   alter = function(store, step)
     local topic, message, code = store:topic(step.name)
     if not topic then return nil, message, code end

@@ -1,0 +1,46 @@
+#include "store/ignored_retention.h"
+
+#include <string.h>
+
+#include "base/err.h"
+
+/* Returns the config's description, whose source is SDM_SOURCE_TOPIC only if `set` has it. */
+static sdm_described describe(const sdm_config_set *set, const sdm_config_set *defaults,
+                              const char *name) {
+  sdm_described config;
+  for (size_t i = 0; i < SDM_CONFIGS; i++) {
+    sdm_config_describe(set, defaults, i, &config);
+    if (strcmp(config.name, name) == 0) break;
+  }
+  return config;
+}
+
+/* Programs write a huge number for no limit, such as math.maxinteger. */
+static bool is_limit(int64_t value) { return value >= 0 && value < INT64_C(1) << 53; }
+
+static bool is_new_limit(const sdm_config_set *topic, const sdm_config_set *declared,
+                         const char *name) {
+  sdm_described old = describe(topic, NULL, name), new = describe(declared, NULL, name);
+  if (new.source != SDM_SOURCE_TOPIC || !is_limit(new.value.integer)) return false;
+  return old.source != SDM_SOURCE_TOPIC || old.value.integer != new.value.integer;
+}
+
+int sdm_check_retention_applies(const char *name, const sdm_config_set *topic,
+                                const sdm_config_set *defaults, const sdm_settings *given) {
+  static const char *const LIMITS[] = {"retention.ms", "retention.bytes"};
+  sdm_config_set declared = {0};
+  int32_t partitions = 1;
+  int rc = sdm_config_apply(&declared, given, &partitions);
+  if (rc < 0) return rc;
+  if (describe(&declared, NULL, "cleanup.policy").source == SDM_SOURCE_TOPIC) return 0;
+  if (describe(topic, defaults, "cleanup.policy").value.integer & SDM_POLICY_DELETE) return 0;
+  for (size_t i = 0; i < sizeof LIMITS / sizeof *LIMITS; i++) {
+    if (!is_new_limit(topic, &declared, LIMITS[i])) continue;
+    return sdm_fail(SDM_POLICY,
+                    "topic '%s' would ignore %s, because its cleanup.policy lacks delete; also set "
+                    "cleanup_policy: \"delete\" for a log of events, or \"compact,delete\" for a "
+                    "table whose old rows are deleted",
+                    name, LIMITS[i]);
+  }
+  return 0;
+}
