@@ -15,6 +15,23 @@ static int save(sdm_store *s, const char *name, const char *text, size_t size) {
   return sdm_store_explain(s, rc);
 }
 
+static bool is_saved(sdm_store *s, const char *name, const char *text, size_t size) {
+  char *bytes;
+  const char *saved;
+  size_t saved_size;
+  if (sdm_policy_read(s->env.fs, s->env.root, name, &bytes, &saved, &saved_size) < 0) return false;
+  bool is_same = saved_size == size && memcmp(saved, text, size) == 0;
+  sdm_free(bytes);
+  return is_same;
+}
+
+/* An unchanged script needs no space, so that a program can start on a full disk. The directory is
+** still synced, because the script's writer may have crashed just after its rename. */
+static int save_if_changed(sdm_store *s, const char *name, const char *text, size_t size) {
+  if (!is_saved(s, name, text, size)) return save(s, name, text, size);
+  return sdm_store_explain(s, s->env.fs->sync_dir(s->env.fs, s->env.root, NULL));
+}
+
 int sdm_store_policy_check(const char *name, const char *text, size_t size, unsigned *asks) {
   int rc = sdm_policy_name_check(name);
   if (rc < 0) return rc;
@@ -28,7 +45,7 @@ int sdm_store_policy_set(sdm_store *s, const char *name, const char *text, size_
   if (rc == 0) rc = sdm_store_policy_check(name, text, size, &asks);
   if (rc == 0) rc = sdm_store_topics_hold(s);
   if (rc < 0) return rc;
-  rc = save(s, name, text, size);
+  rc = save_if_changed(s, name, text, size);
   sdm_store_topics_release(s);
   return rc;
 }

@@ -79,6 +79,13 @@ for _, fs in ipairs(FILE_SYSTEMS) do
       end
     end)
 
+    it("accepts the unchanged declarations of a new process", function()
+      if mountable == nil then mountable = run(fs, "true") == 0 end
+      if not mountable then return pending("needs mkfs and the right to mount " .. fs.name) end
+      local _, output = run(fs, LUA .. " spec/full_disk/declarations.lua " .. fs.name)
+      assert.equal("every start has succeeded\n", output)
+    end)
+
     it("blocks a job, which resumes by itself once there is space", function()
       if mountable == nil then mountable = run(fs, "true") == 0 end
       if not mountable then return pending("needs mkfs and the right to mount " .. fs.name) end

@@ -232,7 +232,8 @@ end
 
 --- Joins a group as one more member that wants these topics. `hooks`: count_of(topic) tells how many partitions a topic has, 0 when it is
 --- missing; joined(members) and emptied() run under the group's lock when this one has come, and when it goes and nobody is left.
---- If others are, the optional left() runs instead.
+--- If others are, the optional left() runs instead. With `keeps_file`, the last member leaves the group's file, so that the next
+--- one can join on a full disk.
 function group.join(store, name, topics, hooks)
   local roster = must(core.roster(store, name))
   local self = setmetatable({
@@ -307,6 +308,8 @@ local function say_good_bye(self, roster)
   local alive = living(self, roster, members)
   if #alive == 0 then
     self.hooks.emptied()
+    -- If the file cannot be written, it lists a dead member, as it does after a crash.
+    if self.hooks.keeps_file then return roster:write(encode(self.name, {}, {})) end
     return must(roster:remove())
   end
   if self.hooks.left then self.hooks.left() end
