@@ -127,6 +127,7 @@ describe("sediment trim", function()
     for _, force in ipairs { "", " --force" } do
       rejects(topic, 2, "choose it with %-%-partition", "t --before 3" .. force)
       rejects(topic, 1, "offset 11 is beyond the log end, 10", "t --before 11 -p 0" .. force)
+      rejects(topic, 2, "future.*latest", "t --before @" .. support.now + 3600000 .. force)
       rejects(topic, 1, "no partition 2", "t --before latest -p 2" .. force)
       rejects(topic, 1, "missing", "missing --before latest" .. force)
       rejects(compacted, 1, "cleanup.policy is compact", "c --before latest" .. force)
@@ -174,6 +175,30 @@ describe("sediment trim", function()
     assert.same({ nil, "5" }, { rows:get "k4", (rows:get "k5") })
   end)
 
+  it("needs --force for a table that is not compacted", function()
+    local topic = fill {}
+    assert(store:kv "t")
+    rejects(topic, 1, "%-%-force.*present rows", "t --before 5")
+    trim "t --before 5 --force"
+    assert.same({ 5 }, starts(topic))
+  end)
+
+  it("prints commands that move a group only where the trim has passed it", function()
+    fill { partitions = 3 }
+    local group = "-it's\27"
+    commit(group, { [0] = 1, [1] = 8, [2] = 4 })
+    local count = 0
+    for line in trim("t --before @" .. T0 + 5):gmatch "\n +sediment ([^\n]+)" do
+      local words = scripts.shell("bash -c " .. scripts.quote("printf '%s\\n' " .. line))
+      local list = {}
+      for word in words:gmatch "[^\n]+" do list[#list + 1] = word end
+      support.succeeded(scripts.sediment(directory, (table.unpack or unpack)(list)))
+      count = count + 1
+    end
+    local moved = store:group(group).offsets.t
+    assert.same({ 2, 5, 8, 5 }, { count, moved[0].offset, moved[1].offset, moved[2].offset })
+  end)
+
   it("names each group that had not read the records", function()
     fill { partitions = 2 }
     commit("done", { [0] = 10, [1] = 10 })
@@ -185,14 +210,15 @@ describe("sediment trim", function()
       "group 'joined' lost up to 20 unread records; it is running, and may still read them until "
         .. "it restarts",
       "group 'partly' lost up to 10 unread records",
-    }, { trim "t --before latest":match "(group.-)\n(group.-)\n(group.-)\n$" })
+    }, { trim "t --before latest":gsub("\n  [^\n]*", ""):match "(group.-)\n(group.-)\n(.-)\n$" })
     assert(member:close())
   end)
 
   it("prints JSON", function()
     fill { retention_groups = "billing" }
     local expected = '{"from":0,"partition":0,"records":4,"to":4,"topic":"t"}\n'
-      .. '{"group":"billing","held":true,"topic":"t","unread":4}\n'
+      .. '{"group":"billing","held":true,"seek":["sediment groups billing --seek 4 --topic t '
+      .. '--store store"],"topic":"t","unread":4}\n'
     assert.equal(expected, trim "t --before 4 --force --json --dry-run")
     assert.equal(expected, trim "t --before 4 --force --json")
   end)
@@ -212,7 +238,8 @@ describe("sediment trim", function()
       .. "of 3 unfinished records, which its workers still get\n", trim "t --before 4")
     assert(queue:ack(leased))
     assert.equal(0, queue:stats().lost)
-    assert.matches("group 'workers' lost up to 6 unread", trim "t --before latest --force")
+    assert.matches("group 'workers' lost up to 6 unread records\n  it is a queue[^\n]*\n$",
+      trim "t --before latest --force")
     local stats = queue:stats()
     assert.same({ 6, 1, 1 }, { stats.lost, stats.waiting, stats.delayed })
   end)

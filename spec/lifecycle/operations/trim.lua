@@ -5,9 +5,10 @@ local fault = require "lifecycle.fault"
 local steps = {}
 
 -- Returns the command's arguments for the position, and by partition the first offset to keep.
-local function position_of(step, topic)
+local function position_of(world, step, topic)
   local chosen, before = topic.records[(step.nth or 0) % #topic.records + 1], {}
-  if not step.by_time then
+  local is_future = chosen.timestamp > world.system_time() -- The command rejects such a time.
+  if not step.by_time or is_future then
     before[chosen.partition] = chosen.offset + 1
     return { ("%d"):format(chosen.offset + 1), "-p", ("%d"):format(chosen.partition) }, before
   end
@@ -30,7 +31,7 @@ steps.trim = {
   end,
   run = function(world, step, topic)
     if #topic.records == 0 then return "skipped" end
-    local position, before = position_of(step, topic)
+    local position, before = position_of(world, step, topic)
     local words = { "trim", topic.name, "--store", "store", "--before" }
     for _, word in ipairs(position) do words[#words + 1] = word end
     if step.force then words[#words + 1] = "--force" end

@@ -1,4 +1,5 @@
 -- Trimming a topic. `plan` gathers the facts and decides without a change, and `perform` deletes.
+local check = require "sediment.base.check"
 local core = require "sediment.core"
 local cuts = require "sediment.admin.trim.cuts"
 local errors = require "sediment.base.errors"
@@ -6,6 +7,7 @@ local layout = require "sediment.queue.state.layout"
 local offsets = require "sediment.local.offsets"
 local readers = require "sediment.admin.trim.readers"
 local retention_groups = require "sediment.topic.retention_groups"
+local units = require "sediment.admin.units"
 
 local trim = {}
 
@@ -17,6 +19,8 @@ local COMPACTED = "topic '%s' cannot be trimmed, because its cleanup.policy is c
 local HELD = "retention.groups holds unread records for %s"
 local SCRIPT = "its policy script '%s' may be a legal hold"
 local KEYED = "its cleanup.policy includes compact, so a key could lose its last value"
+local TABLE = "it holds a table (kind %s), which could lose its present rows"
+local FUTURE = "the time %s is in the future; to delete all records, pass --before latest"
 
 ---@class sediment.trim.plan: sediment.trim.request
 ---@field readers sediment.trim.readers
@@ -34,7 +38,18 @@ local function objections(config, groups)
   local script = config["policy.script"] or ""
   if script ~= "" then list[#list + 1] = SCRIPT:format(script) end
   if config["cleanup.policy"]:find "compact" then list[#list + 1] = KEYED end
+  local is_table = (config.kind or "none") ~= "none"
+  if is_table then list[#list + 1] = TABLE:format(config.kind) end
   return list
+end
+
+--- A future time would delete every record, and is usually a typing error.
+---@param store sediment.store
+---@param before sediment.trim.position
+local function reject_future(store, before)
+  if type(before) ~= "table" then return end
+  local now = check.is_local(store) and core.now(store) or core.wall_ms()
+  if before.time > now then errors.fail("usage", FUTURE, units.time(before.time)) end
 end
 
 --- Checks every partition. It needs only read access, and raises what --force cannot override.
@@ -45,6 +60,7 @@ end
 ---@return sediment.trim.plan
 function trim.plan(store, name, before, partition)
   if name:find "^__" then errors.fail("policy", INTERNAL, name) end
+  reject_future(store, before)
   local topic = must(store:topic(name))
   local config = must(topic:config())
   local cleanup = config["cleanup.policy"]
