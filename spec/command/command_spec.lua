@@ -147,8 +147,9 @@ describe("the command sediment", function()
     store:topic("empty", {})
     local said, _, status = run("topics", "--store", "store")
     assert.equal(0, status)
-    assert.matches("^topic   partitions  segments  offsets +size  cleanup.policy\n" ..
-      "empty            1         1        0 +0 B  delete\nprices           2         2    1,500 +[%d.]+ kB  compact\n$", said)
+    assert.matches("^topic   partitions  segments  offsets +size  cleanup.policy  limit\n" ..
+      "empty            1         1        0 +0 B  delete          no limit\n" ..
+      "prices           2         2    1,500 +[%d.]+ kB  compact         compaction\n$", said)
   end)
 
   it("describes a topic", function()
@@ -158,7 +159,7 @@ describe("the command sediment", function()
     assert.matches("^partition  log start  log end  durable  segments  size  dirty\n", said)
     assert.matches("\n        1          0        1 ", said)
     assert.matches("\nretention.ms +86400000 +topic\n", said)
-    assert.matches("\nflush.ms +9223372036854775807 +default\n", said)
+    assert.matches("\nflush.messages +9223372036854775807 +default\n", said)
     assert.equal(1, select(3, run("topics", "none", "--store", "store")))
   end)
 

@@ -30,6 +30,24 @@ describe("sediment report", function()
     return (support.succeeded(scripts.sediment(path, "report", "--output", "-")))
   end
 
+  it("says which topics have no limit, as `topics` does", function()
+    local path, store = support.begin { retention_ms = -1 }
+    assert(store:topic("aged", { retention_ms = "30d", retention_bytes = 1000 }))
+    assert(store:topic("sized", { retention_ms = -1, retention_bytes = 1000 }))
+    assert(store:topic("inert", { cleanup_policy = "", retention_ms = "30d" }))
+    assert(store:kv "rows")
+    assert.matches("Topics with no limit: inert, t%. ", page_of(path))
+    local list = support.succeeded(scripts.sediment(path, "topics"))
+    for name, limit in pairs {
+      aged = "30d, 1 kB", sized = "1 kB", inert = "no limit", rows = "compaction", t = "no limit",
+    } do
+      assert.matches("\n" .. name .. " [^\n]*  " .. limit .. "\n", list)
+    end
+    local lines = support.succeeded(scripts.sediment(path, "topics", "--json"))
+    assert.matches('"topic":"t","unlimited":true', lines)
+    assert.matches('"topic":"sized","unlimited":false', lines)
+  end)
+
   it("leaves out a policy script's error, which may quote a key", function()
     local path, store, topic = support.begin { cleanup_policy = "compact" }
     assert(topic:append("SECRET", "v") and topic:roll())

@@ -4,6 +4,7 @@ local change = require "sediment.command.catalog.topic_change"
 local check = require "sediment.base.check"
 local errors = require "sediment.base.errors"
 local json = require "sediment.command.terminal.json"
+local limit = require "sediment.admin.topics.limit"
 local stores = require "sediment.command.store.stores"
 local text = require "sediment.command.terminal.text"
 local tiering = require "sediment.admin.monitoring.tiering"
@@ -35,25 +36,26 @@ local function totals_of(store, name)
     partitions, bytes, segments = partitions + 1, s.size and bytes + s.size, s.segments and segments + s.segments
     records = records + s.log_end_offset - s.log_start_offset
   end
+  local kept = limit.describe(config)
   return { topic = name, partitions = partitions, segments = segments, offsets = records, size = bytes,
-           cleanup_policy = config["cleanup.policy"], remote = tiering.totals(stats) }
+           cleanup_policy = config["cleanup.policy"], limit = kept, unlimited = kept == limit.NONE, remote = tiering.totals(stats) }
 end
 
 local function row_of(t)
   return { t.topic, text.grouped(t.partitions), grouped(t.segments), text.grouped(t.offsets), size(t.size), t.cleanup_policy,
-           t.remote and size(t.remote.size) }
+           t.limit, t.remote and size(t.remote.size) }
 end
 
 local function list(store, as_json)
   local names = errors.must(store:topics())
-  local rows = { { "topic", "partitions", "segments", "offsets", "size", "cleanup.policy" } }
+  local rows = { { "topic", "partitions", "segments", "offsets", "size", "cleanup.policy", "limit" } }
   for _, name in ipairs(names) do
     local totals = errors.unless("unknown_topic", totals_of, store, name) -- nil: deleted just now
     if totals and as_json then json.print(totals)
     elseif totals then rows[#rows + 1] = row_of(totals) end
   end
-  for _, row in ipairs(rows) do rows[1][7] = rows[1][7] or row[7] and "remote" end
-  if #rows > 1 then text.print_rows(rows, { false, true, true, true, true, false, true }) end
+  for _, row in ipairs(rows) do rows[1][8] = rows[1][8] or row[8] and "remote" end
+  if #rows > 1 then text.print_rows(rows, { false, true, true, true, true, false, false, true }) end
   return 0
 end
 

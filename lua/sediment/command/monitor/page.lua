@@ -1,6 +1,7 @@
 -- The page of `sediment report`. It has no scripts; long lists are folded into <details>.
 local html = require "sediment.command.monitor.html"
 local jobs = require "sediment.command.monitor.jobs"
+local limit = require "sediment.admin.topics.limit"
 local mirrors = require "sediment.command.monitor.mirrors"
 local queues = require "sediment.command.monitor.queues"
 local plan_command = require "sediment.command.storage.plan"
@@ -13,6 +14,8 @@ local page = {}
 
 local BLOCK, OPEN_ROWS = 50, 100
 local OVERDUE_MS = 3600000 -- As in examples/prometheus/alerts.yml.
+local UNLIMITED = "<p>Topics with no limit: %s. They grow until the disk is full, unless you set "
+  .. "retention.ms or retention.bytes.</p>"
 
 local HEAD = [[<!DOCTYPE html><html lang="en"><head><meta charset="utf-8">
 <meta name="viewport" content="width=device-width, initial-scale=1">
@@ -82,11 +85,22 @@ end
 
 ---@param write sediment.html_writer
 ---@param plan table
+local function write_unlimited(write, plan)
+  local names = {}
+  for _, t in ipairs(plan.topics) do
+    if limit.describe(t.config) == limit.NONE then names[#names + 1] = t.topic end
+  end
+  if names[1] then write(UNLIMITED, table.concat(names, ", ")) end
+end
+
+---@param write sediment.html_writer
+---@param plan table
 local function write_disk(write, plan)
   write '<section class="card"><h2>Disk against plan</h2>'
   local capped = "; topics with a size cap need up to " .. units.size(plan.worst_case)
   write("<small>%s used of an estimated %s,", units.size(plan.actual), units.size(plan.estimate))
   write("%s free%s</small>", units.size(plan.free), plan.worst_case > 0 and capped or "")
+  write_unlimited(write, plan)
   write '<div class="scroll"><table><tr><th>Topic<th class="n">Partitions<th class="n">Actual'
   write '<th class="n">Worst case<th>Share of the worst case'
   for i, t in ipairs(plan.topics) do
