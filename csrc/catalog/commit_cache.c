@@ -6,7 +6,13 @@
 #include "base/mem.h"
 
 enum { OFFSET_KEY = 1, FLEXIBLE_VALUE = 4, ATTEMPTS = 5 };
-enum { TOPIC_ID_TAG = 0, PURGE_FLOOR_TAG = 10000, PERMANENT_TAG = 10001, READ_UNDER_TAG = 10003 };
+enum {
+  TOPIC_ID_TAG = 0,
+  PURGE_FLOOR_TAG = 10000,
+  PERMANENT_TAG = 10001,
+  READ_UNDER_TAG = 10003,
+  IDLE_TAG = 10006,
+};
 
 /* ---- Kafka's OffsetCommitKey and OffsetCommitValue ---- */
 
@@ -52,6 +58,7 @@ static void take_tags(input *in, sdm_group_commit *out) {
       if (floor > out->accepted) out->accepted = floor;
     }
     if (tag == PERMANENT_TAG) out->is_permanent = true;
+    if (tag == IDLE_TAG) out->is_idle = true;
     if (tag == READ_UNDER_TAG) out->names_floor = true;
     if (tag != TOPIC_ID_TAG) continue;
     if (bytes && size == sizeof out->topic_id.bytes)

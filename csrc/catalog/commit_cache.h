@@ -16,6 +16,7 @@ typedef struct sdm_group_commit {
   sdm_uuid topic_id; /* zero if the commit has none */
   int32_t partition; /* of __consumer_offsets */
   bool is_tombstone, is_permanent;
+  bool is_idle;     /* the group has had no members for a week */
   bool names_floor; /* `accepted` is known; release 0.5.0 did not always save it */
 } sdm_group_commit;
 

@@ -26,6 +26,8 @@ typedef struct sdm_rewrite {
   int64_t modified_ms;                   /* of the segment that the batch is in */
   int64_t records_read, records_written, tombstones_removed, keyless_dropped;
   int64_t floor;                         /* highest offset of a tombstone removed, -1 */
+  int64_t late_from, late_to;            /* a script may have kept older records of the tombstones in this range (log/late_purges.h) */
+  int64_t late_end;                      /* after the last of them that has yet to be counted, or 0 */
   bool changed;                          /* anything but verbatim copies was written */
   bool dry;                              /* only `changed` matters */
   int64_t stayed_end;                    /* a dry run has counted the versions before this offset, and all of them stay */

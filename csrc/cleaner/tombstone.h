@@ -10,7 +10,8 @@
 **   5. Before it goes, the partition's purge floor is durably raised to its offset, so that a reader who was not here to see it is told (resync).
 **      That holds for a tombstone which retention deletes as well.
 **   8. Where a policy script keeps older records, 4 does not hold: then a tombstone stays, whatever its horizon, as long as an older record of its key does, and the
-**      cleaner's checkpoint does not move, so that a cleaning without the script, by us or by a broker, begins with all of it.
+**      cleaner's checkpoint does not move, so that a cleaning without the script, by us or by a broker, begins with all of it. Such a tombstone can go
+**      after the purge floor has passed it, which is counted for the readers (log/late_purges.h).
 **   9. On a full disk, ttl/reclaim.h may remove one before its horizon, but keeps 4 and 5.
 ** The marker that ends a transaction goes by rules of the same kind:
 **

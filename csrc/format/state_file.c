@@ -8,7 +8,28 @@
 enum { MAGIC_SIZE = 8, VERSION = 1, BODY = 96, CHECKSUM = 96, USED = 104 };
 /* A slot of a release before 0.5.0 has zeros in place of the marks. */
 enum { MARKS = 104, MARKS_CHECKSUM = 120, MARKS_END = 128 };
+enum { LATE = 128, LATE_CHECKSUM = 160, LATE_END = 168 };
 [[gnu::nonstring]] static const char MAGIC[MAGIC_SIZE] = "SDMSTATE";
+
+static void encode_late_purges(const sdm_late_purges *late, uint8_t *slot) {
+  if (late->count == 0) return;
+  sdm_put64(slot + LATE, (uint64_t)late->count);
+  sdm_put64(slot + LATE + 8, (uint64_t)late->end);
+  sdm_put64(slot + LATE + 16, (uint64_t)late->recent_from);
+  sdm_put64(slot + LATE + 24, (uint64_t)late->recent_end);
+  sdm_put64(slot + LATE_CHECKSUM, sdm_hash64(slot, LATE_CHECKSUM));
+}
+
+static sdm_late_purges decode_late_purges(const uint8_t *p, size_t size) {
+  bool is_valid = size >= LATE_END && sdm_get64(p + LATE_CHECKSUM) == sdm_hash64(p, LATE_CHECKSUM);
+  if (!is_valid) return (sdm_late_purges){};
+  return (sdm_late_purges){
+      .count = (int64_t)sdm_get64(p + LATE),
+      .end = (int64_t)sdm_get64(p + LATE + 8),
+      .recent_from = (int64_t)sdm_get64(p + LATE + 16),
+      .recent_end = (int64_t)sdm_get64(p + LATE + 24),
+  };
+}
 
 void sdm_state_encode(const sdm_state_file *s, uint8_t slot[SDM_STATE_SLOT]) {
   memset(slot, 0, SDM_STATE_SLOT);
@@ -29,6 +50,7 @@ void sdm_state_encode(const sdm_state_file *s, uint8_t slot[SDM_STATE_SLOT]) {
   sdm_put64(slot + MARKS, (uint64_t)s->marks.marked_from);
   sdm_put64(slot + MARKS + 8, s->marks.receives_unmarked ? 1 : 0);
   sdm_put64(slot + MARKS_CHECKSUM, sdm_hash64(slot, MARKS_CHECKSUM));
+  encode_late_purges(&s->late_purges, slot);
 }
 
 static sdm_expiry_marks decode_marks(const uint8_t *p, size_t size) {
@@ -62,6 +84,7 @@ bool sdm_state_decode(const uint8_t *bytes, size_t size, sdm_state_file *out) {
     size_t have = size - at < USED ? size - at : USED;
     bool valid = have == USED && decode_slot(bytes + at, &s);
     if (valid) s.marks = decode_marks(bytes + at, size - at);
+    if (valid) s.late_purges = decode_late_purges(bytes + at, size - at);
     if (valid && s.sequence > out->sequence) *out = s;
     damaged = damaged || (!valid && !sdm_is_zeroed(bytes + at, have));
   }

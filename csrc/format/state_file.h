@@ -18,6 +18,14 @@ typedef struct sdm_expiry_marks {
   bool receives_unmarked;       /* a mirror or a copy may deliver such tombstones after it too */
 } sdm_expiry_marks;
 
+/* See log/late_purges.h. All fields are 0 if there has been none. */
+typedef struct sdm_late_purges {
+  int64_t count;
+  int64_t end;                  /* all of their tombstones were before this offset */
+  int64_t recent_from;          /* a count; the tombstones of the later ones were before `recent_end` */
+  int64_t recent_end;
+} sdm_late_purges;
+
 typedef struct sdm_state_file {
   uint64_t sequence;            /* 0: nothing was ever written */
   bool clean;                   /* closed in order: the log ends at `end`, `position` bytes into its last segment */
@@ -31,6 +39,7 @@ typedef struct sdm_state_file {
   int64_t log_start;            /* the log starts here at least: what an import was told, until the store's checkpoint has it */
   int64_t foreign_end;          /* records from here on are Sediment's own, which are of no transaction; 0: all are */
   sdm_expiry_marks marks;
+  sdm_late_purges late_purges;
   bool damaged;                 /* when read: cut, empty, or a slot has bytes and is not valid, which may have been the newer one */
 } sdm_state_file;
 

@@ -5,6 +5,7 @@
 
 #include "base/clock.h"
 #include "base/mem.h"
+#include "log/late_purges.h"
 #include "log/reserve.h"
 
 enum { FIRST_STEP = SDM_IMPLIED_RESERVATION / 2 };
@@ -63,7 +64,8 @@ static int write_slot(sdm_log *l, int64_t reserved_end, bool clean) {
   sdm_state_file s = {.sequence = c->state_sequence + 1, .clean = clean, .reserved_end = reserved_end,
                       .purge_floor = atomic_load(&c->purge_floor), .end = e->sealed_end, .position = e->position,
                       .cleaned_end = atomic_load(&c->cleaned_end), .first_append_ms = e->first_append_ms, .jitter_ms = e->jitter_ms,
-                      .log_start = atomic_load(&c->log_start), .foreign_end = atomic_load(&c->foreign_end), .marks = marks_of(c)};
+                      .log_start = atomic_load(&c->log_start), .foreign_end = atomic_load(&c->foreign_end), .marks = marks_of(c),
+                      .late_purges = sdm_late_purges_load(c)};
   bool first = c->state_sequence == 0;
   bool created = first && sdm_fs_info_in(l->fs, l->dir, SDM_STATE_NAME, &(sdm_file_info){0}) == SDM_NOT_FOUND;
   bool is_implied = created && !clean && sdm_end_offset(e) == 0 && s.purge_floor < 0 && reserved_end <= SDM_IMPLIED_RESERVATION;
@@ -148,12 +150,18 @@ int sdm_log_reserve_ahead(sdm_log *l) {
   return rc;
 }
 
+/* Writes the next slot after a change of the control page. Call it under control->metadata. */
+static int save_page(sdm_log *l) {
+  int64_t end = atomic_load(&l->control->log_end), reserved = atomic_load(&l->control->reserved_end);
+  return write_slot(l, reserved > end ? reserved : end, false);
+}
+
 /* Raises a number of the control page that must be durable before what it tells of happens. */
 static int raise_locked(sdm_log *l, _Atomic int64_t *number, int64_t value) {
-  int64_t before = atomic_load(number), end = atomic_load(&l->control->log_end), reserved = atomic_load(&l->control->reserved_end);
+  int64_t before = atomic_load(number);
   if (value <= before) return 0;
   atomic_store(number, value);
-  int rc = write_slot(l, reserved > end ? reserved : end, false);
+  int rc = save_page(l);
   if (rc < 0) atomic_store(number, before);
   return rc;
 }
@@ -171,6 +179,16 @@ int sdm_log_raise_floor(sdm_log *l, int64_t floor) {
   int64_t before = atomic_load(&l->control->purge_floor);
   int rc = raise_durably(l, &l->control->purge_floor, floor);
   if (floor > before) sdm_log_announce_bounds(l);
+  return rc;
+}
+
+/* A failure does not take the count back, because a reader may already have saved it. */
+int sdm_log_count_late_purge(sdm_log *l, int64_t end) {
+  int rc = sdm_log_lock_metadata(l);
+  if (rc < 0) return rc;
+  sdm_late_purges_store(l->control, sdm_late_purges_add(sdm_late_purges_load(l->control), end));
+  rc = save_page(l);
+  sdm_log_unlock_metadata(l);
   return rc;
 }
 

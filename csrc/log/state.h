@@ -26,6 +26,9 @@ int sdm_log_state_write_locked(sdm_log *l, int64_t reserved_end, bool clean);
 /* Puts the saved marks into a page that is being recovered. After an earlier release, they start at the log end. */
 void sdm_log_state_adopt_marks(sdm_control *c, sdm_expiry_marks saved, int64_t end);
 
+/* Durably counts a late purge (late_purges.h) of tombstones before the offset `end`. */
+int sdm_log_count_late_purge(sdm_log *l, int64_t end);
+
 /* Renews the reservation before appends need it, without control->lock. */
 bool sdm_log_reservation_is_low(const sdm_log *l);
 int sdm_log_reserve_ahead(sdm_log *l);

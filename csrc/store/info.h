@@ -7,6 +7,10 @@
 /* Returns `clean_offset` of sdm_log_get_stats, without visiting the segments. */
 int64_t sdm_log_clean_offset(sdm_log *l);
 
+/* Returns the count of late purges (log/late_purges.h). Sets `end` to an offset after the
+** tombstones of those since the count was `seen`, or to 0. */
+int64_t sdm_log_late_purges_since(sdm_log *l, int64_t seen, int64_t *end);
+
 typedef struct sdm_script_deletions {
   int64_t last_ms;
   char tag[16]; /* of their tombstones, as a string */

@@ -1,7 +1,7 @@
--- Seeded histories in which new groups cache a compacted topic, and restart after every poll. At
--- the end each cache must equal the rows, so no group may have missed a deletion without `resync`.
+-- Seeded histories in which new groups cache a compacted topic, and restart after every poll or
+-- stay open. At the end each cache must equal the rows, so no group may have missed a deletion
+-- without `resync`.
 local Random = require "lifecycle.random"
-local offsets = require "sediment.local.offsets"
 local support = require "support"
 
 local START, SEEDS, ROUNDS = support.now, 10, 3
@@ -14,12 +14,13 @@ end }]]
 local History = {}
 History.__index = History
 
-function History.new(seed, counts)
+function History.new(seed, counts, stays_open)
   local store = support.open()
   assert(store:policy("history", KEEPS_HISTORY))
   local topic = assert(store:topic("t", { cleanup_policy = "compact" }))
   local history = { store = store, topic = topic, rows = {}, caches = {}, groups = {} }
   history.seed, history.random, history.counts = seed, Random.new(seed), counts
+  history.open = stays_open and {}
   return setmetatable(history, History)
 end
 
@@ -32,7 +33,8 @@ function History:write(count)
 end
 
 function History:read(group, max)
-  local consumer = assert(self.store:consumer { group = group, topics = { "t" } })
+  local consumer = self.open and self.open[group]
+    or assert(self.store:consumer { group = group, topics = { "t" } })
   local committed = consumer:committed("t", 0)
   local records, message, code = consumer:poll { max = max }
   if code == "resync" then
@@ -46,12 +48,16 @@ function History:read(group, max)
   for _, record in ipairs(assert(records, message)) do
     self.caches[group][record.key] = record.value
   end
-  assert(consumer:commit() and consumer:close())
+  assert(consumer:commit())
+  if self.open then
+    self.open[group] = consumer
+  else
+    assert(consumer:close())
+  end
 end
 
 function History:add_group()
   local group = "g" .. #self.groups + 1
-  offsets.make_permanent(self.store, group) -- A group whose commits expire counts as new.
   table.insert(self.groups, group)
   self.caches[group] = {}
   self:read(group, self.random:int(1, 4))
@@ -80,10 +86,10 @@ describe("new groups in random histories", function()
     support.now = START
   end)
 
-  local function run(scripts)
+  local function run(scripts, stays_open)
     local counts = { resyncs = 0, resumed_below_floor = 0 }
     for seed = 1, SEEDS do
-      local history = History.new(seed, counts)
+      local history = History.new(seed, counts, stays_open)
       for _ = 1, ROUNDS do history:run_round(scripts) end
       assert(history.store:close())
     end
@@ -101,5 +107,9 @@ describe("new groups in random histories", function()
   it("miss no deletion if a policy script is added and removed", function()
     local counts = run { "", "history" }
     assert.is_true(counts.resyncs > SEEDS and counts.resumed_below_floor > SEEDS)
+  end)
+
+  it("miss no deletion if they stay open", function()
+    assert.is_true(run({ "", "history", "history" }, true).resyncs > SEEDS)
   end)
 end)

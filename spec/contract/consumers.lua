@@ -232,7 +232,8 @@ describe("begin", function()
     assert.is_true(consumer:commit { [name] = { [0] = 2 } })
     consumer:close()
     topic:delete_records(5)
-    consumer = assert(store:consumer { topics = { name }, group = group })
+    local options = { topics = { name }, group = group, auto_offset_reset = "earliest" }
+    consumer = assert(store:consumer(options))
     assert.equal(5, drain(consumer)[1].offset)
     consumer:close()
   end)
@@ -399,7 +400,7 @@ end)
 it("log once the records that were deleted before they were read", function()
   each_kind(function(group)
     local topic, store, name = filled(1, 2)
-    local options = { topics = { name }, group = group }
+    local options = { topics = { name }, group = group, auto_offset_reset = group and "earliest" }
     local consumer = assert(store:consumer(options))
     local function delete_before(offset)
       while topic:latest() <= offset do assert(topic:append("k", "v")) end
@@ -443,7 +444,7 @@ end)
 
 it("log such deleted records once, even if a loop finds none after them", function()
   local topic, store, name = filled(1, 5)
-  local options = { topics = { name }, group = contract.fresh "g" }
+  local options = { topics = { name }, group = contract.fresh "g", auto_offset_reset = "earliest" }
   local consumer = assert(store:consumer(options))
   assert(consumer:commit { [name] = { [0] = 1 } } and consumer:close() and topic:delete_records(5))
   contract.settle(store)

@@ -11,6 +11,7 @@
 #include "log/admin/script_marker.h"
 #include "log/offsets.h"
 #include "log/stage.h"
+#include "log/late_purges.h"
 #include "log/state.h"
 #include "log/write/producer_snapshot.h"
 #include "log/write/write.h"
@@ -216,6 +217,7 @@ static void look_before(backup *b) {
 static void look_after(backup *b) {
   sdm_control *c = b->log->control;
   b->state.purge_floor = atomic_load(&c->purge_floor);
+  b->state.late_purges = sdm_late_purges_load(c);
   b->state.cleaned_end = atomic_load(&c->cleaned_end);
   b->state.foreign_end = atomic_load(&c->foreign_end);
   b->state.first_append_ms = b->staged > 0 && b->end.position == 0 ? b->end.staged_since_ms : b->end.first_append_ms;

@@ -14,9 +14,14 @@ struct sdml_lease {
   bool is_ahead; /* the reader has passed a record that was not returned, or has failed */
   bool is_stopped;
   int32_t limit;
-  int64_t floor;
-  const sdm_control *control; /* valid while the reader is open */
+  int64_t floor, late_purges;
+  sdm_control *control; /* valid while the reader is open */
 };
+
+static inline bool has_purged(const sdml_lease *l) {
+  return atomic_load(&l->control->purge_floor) > l->floor ||
+         atomic_load(&sdm_control_late_purges(l->control)->count) != l->late_purges;
+}
 
 int sdml_ffi_lease_step(sdml_lease *l) {
   sdml_reader *r = l->reader;
@@ -25,7 +30,7 @@ int sdml_ffi_lease_step(sdml_lease *l) {
   int rc = sdm_reader_next(r->reader, &r->record);
   l->is_ahead = rc != 0;
   /* The floor rises before a tombstone is removed, so it is checked after the read. */
-  r->busy = rc == 1 && atomic_load(&l->control->purge_floor) <= l->floor;
+  r->busy = rc == 1 && !has_purged(l);
   return r->busy;
 }
 
@@ -72,17 +77,18 @@ static int lease_stop(lua_State *L) {
   return 2;
 }
 
-/* core.lease(reader, most records, purge floor) -> lease | nothing, if the floor is higher or there
-** is no control page to read it from */
+/* core.lease(reader, most records, purge floor, count of late purges) -> lease | nothing, if
+** one of those has changed, or there is no control page to read them from */
 static int lease_new(lua_State *L) {
   sdml_reader *r = luaL_checkudata(L, 1, SDML_READER);
   sdml_lease *l = sdml_new(L, sizeof *l, SDML_LEASE, 1);
   l->reader = r;
   l->limit = (int32_t)luaL_checkinteger(L, 2);
   l->floor = sdml_int(L, 3, 3, "floor");
+  l->late_purges = sdml_int(L, 4, 4, "late purges");
   if (*r->closed || !r->reader) return 0;
   l->control = __atomic_load_n(&sdm_reader_log(r->reader)->control, __ATOMIC_ACQUIRE);
-  return l->control && atomic_load(&l->control->purge_floor) <= l->floor;
+  return l->control && !has_purged(l);
 }
 
 void sdml_add_lease(lua_State *L) {

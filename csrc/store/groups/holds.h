@@ -1,6 +1,6 @@
 /* Finds the commits that cleanup waits for, and runs it under them: those of the groups in
 ** retention.groups, and for the tombstones of a topic of store:kv, those of all groups that
-** have not missed one yet. */
+** are not idle and have not missed one yet. */
 #ifndef SDM_STORE_GROUPS_HOLDS_H
 #define SDM_STORE_GROUPS_HOLDS_H
 

@@ -18,6 +18,7 @@ local MOST_FINGERPRINTS = 5 -- The first record, the last one, and three between
 ---@field offset integer the next one to read
 ---@field topic_id? string in hexadecimal
 ---@field floor? integer the purge floor that the reader has accounted for
+---@field late_purges? integer the count that goes with `floor` (late_purges.lua); 0 by default
 ---@field fingerprints? sediment.fingerprint[] in the order of their offsets
 
 --- A partition as it is now. Its functions raise their failures.
@@ -101,6 +102,7 @@ end
 ---@return string
 function position.encode(at, suffix)
   local id, floor = at.topic_id or "", at.floor and format("%d", at.floor) or ""
+  if at.late_purges then floor = format("%s+%d", floor, at.late_purges) end
   local list = at.fingerprints or NONE
   local first, rest = list[1], suffix or ""
   if not first then return (format("%d/%s/%s/%s", at.offset, id, floor, rest)) end
@@ -122,7 +124,7 @@ function position.decode_fingerprints(text)
 end
 
 --- Captures the arguments of `from_captures`, for a text that has more than a position.
-position.PATTERN = "^(%d+)/(%x*)/(%-?%d*)/(%d*):?(%x*)([%x:,]*)"
+position.PATTERN = "^(%d+)/(%x*)/(%-?[%d+]*)/(%d*):?(%x*)([%x:,]*)"
 
 --- The first fingerprint is captured apart: most positions have one, and the workers of a queue
 --- decode each other's with each task.
@@ -130,7 +132,10 @@ position.PATTERN = "^(%d+)/(%x*)/(%-?%d*)/(%d*):?(%x*)([%x:,]*)"
 function position.from_captures(offset, topic_id, floor, first, digest, others)
   local at = { offset = tonumber(offset), topic_id = topic_id, fingerprints = {} }
   if topic_id == "" then at.topic_id = nil end
-  if floor ~= "" then at.floor = tonumber(floor) end
+  if floor ~= "" then
+    local number, count = floor:match "^([^+]*)%+?(.*)$"
+    at.floor, at.late_purges = tonumber(number), tonumber(count)
+  end
   if others ~= "" then
     at.fingerprints = position.decode_fingerprints(first .. ":" .. digest .. others)
   elseif first ~= "" and digest ~= "" then

@@ -182,7 +182,7 @@ local function commits_of(self, token, marks)
   for _, topic in ipairs(run.script.reads) do
     for p, at in pairs(run.positions.by_topic[topic]) do
       if has_state then commit.first = at.first or 0 else commit.start = at.first end
-      commit.floor = partitions.floor_to_save(at)
+      commit.floor, commit.late = partitions.floor_to_save(at)
       local metadata = job_commit.format(commit)
       partitions.set(commits, topic, p, { offset = at.offset, metadata = metadata })
     end

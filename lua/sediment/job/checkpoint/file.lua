@@ -4,6 +4,7 @@ local address = require "sediment.base.address"
 local bytes = require "sediment.base.bytes"
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
+local late_purges = require "sediment.topic.late_purges"
 local partitions = require "sediment.job.input.partitions"
 
 local checkpoint_file = {}
@@ -77,6 +78,7 @@ function checkpoint_file.encode_positions(positions)
       partitions.set(saved, topic, p, {
         offset = at.offset, first = at.first, floor = at.floor, id = id,
         witness = at.fingerprints and at.fingerprints[1],
+        late_purges = late_purges.to_save(at.late_purges),
       })
     end
   end
@@ -90,7 +92,7 @@ function checkpoint_file.decode_positions(saved)
   for topic, by_partition in pairs(saved) do
     for p, at in pairs(by_partition) do
       partitions.set(positions, topic, p, {
-        offset = at.offset, first = at.first, floor = at.floor,
+        offset = at.offset, first = at.first, floor = at.floor, late_purges = at.late_purges,
         topic_id = at.id and bytes.hex(at.id), fingerprints = { at.witness },
       })
     end

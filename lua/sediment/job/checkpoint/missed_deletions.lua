@@ -56,7 +56,8 @@ function missed_deletions.check(checkpoint, commits)
     local committed = partitions.find(commits, input)
     local commit = committed and committed.job
     if commit and commit.state then -- Jobs of release 0.3.0 are always rebuilt.
-      local at = { offset = committed.offset, floor = commit.floor }
+      local at = { offset = committed.offset, floor = commit.floor, late_purges = commit.late }
+      at.first = commit.first or commit.start
       commit_of[input], last = commit, commit
       local obstacle, verdict = partitions.obstacle(input, at, age_ms)
       if verdict == "missed" then reason = reason or obstacle end

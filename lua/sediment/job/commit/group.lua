@@ -12,6 +12,7 @@ local BUSY = "group '%s' is busy: a job with state cannot share it with other me
 ---@field offset integer
 ---@field metadata? string
 ---@field purge_floor? integer
+---@field late_purges? integer
 ---@field job? sediment.job.commit the metadata, if an exactly-once job has written it
 
 ---@alias sediment.job.commits table<string, table<integer, sediment.job.committed>>

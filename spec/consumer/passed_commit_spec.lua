@@ -1,0 +1,150 @@
+-- What a consumer reports after retention or a trim has passed its group's commit.
+local disk = require "disk"
+local support = require "support"
+
+local START, DAY = support.now, 86400000
+
+describe("a consumer group", function()
+  local path, store, topic
+
+  before_each(function()
+    path, store, topic = support.begin { retention_ms = "1d" }
+    for i = 1, 10 do assert(topic:append("k" .. i, "v")) end
+  end)
+  after_each(function()
+    support.cleanup()
+    support.now = START
+  end)
+
+  local function join(reset)
+    return assert(store:consumer { group = "g", topics = { "t" }, auto_offset_reset = reset })
+  end
+
+  -- Returns the number of records, or the code of the failure.
+  local function poll(consumer)
+    local records, _, code = consumer:poll()
+    return code or #records
+  end
+
+  local function commit(offset, metadata)
+    local consumer = join()
+    assert(consumer:commit { t = { [0] = { offset = offset, metadata = metadata } } })
+    assert(consumer:close())
+  end
+
+  local function committed() return store:group("g").offsets.t[0].offset end
+
+  local function loop(consumer)
+    for _ in consumer:records { commit_every = 100 } do end
+    assert(consumer:close())
+  end
+
+  local function expire()
+    support.now = support.now + 2 * DAY
+    assert(store:maintain())
+  end
+
+  describe("whose commit was passed", function()
+    before_each(function()
+      commit(2)
+      assert(topic:delete_records(6))
+    end)
+
+    it("gets an error until it seeks, also after a commit and a restart", function()
+      local consumer = join()
+      assert.equal(2, consumer:position "t")
+      local _, message, code = consumer:poll()
+      assert.equal("offset_out_of_range", code)
+      assert.matches("t%-0: offsets 2 to 5 were deleted before group .g. read them", message)
+      assert.equal("offset_out_of_range", poll(consumer))
+      assert(consumer:commit() and consumer:close())
+      consumer = join()
+      assert.equal("offset_out_of_range", support.raised(loop, consumer).code)
+      assert(consumer:seek("t", 0, "earliest"))
+      assert.equal(4, poll(consumer))
+    end)
+
+    it("saves a seek to the log end, although its loop returns no record", function()
+      local consumer = join()
+      assert(consumer:seek("t", 0, "latest"))
+      loop(consumer)
+      assert.equal(0, poll(join()))
+    end)
+
+    it("continues with auto_offset_reset", function()
+      local consumer = join "earliest"
+      consumer.backend.reports_skipped = true
+      assert.equal(4, poll(consumer))
+    end)
+
+    it("still reads its other partitions", function()
+      assert(store:topic("t", { partitions = 2 }):append("k", "v", { partition = 1 }))
+      local consumer = join()
+      assert.same({ "offset_out_of_range", 1 }, { poll(consumer), poll(consumer) })
+      assert.equal("offset_out_of_range", poll(consumer))
+    end)
+  end)
+
+  it("gets the error if retention overtakes an open consumer", function()
+    local consumer, alone = join(), assert(store:consumer { topics = { "t" } })
+    alone.backend.reports_skipped = true
+    assert.same({ 10, 10 }, { poll(consumer), poll(alone) })
+    assert(topic:roll() and topic:append("lost", "v") and topic:roll())
+    expire()
+    expire() -- A reader can use a deleted segment until its file is unlinked.
+    assert.same({ "offset_out_of_range", 0 }, { poll(consumer), poll(alone) })
+  end)
+
+  it("commits in an empty topic, so that it learns of a later loss", function()
+    expire()
+    loop(join())
+    assert(topic:append("lost", "v"))
+    expire()
+    assert.equal("offset_out_of_range", poll(join()))
+  end)
+
+  it("does not repeat its commit in a loop that finds nothing", function()
+    commit(10, "mine")
+    loop(join())
+    assert.same({ 10, "mine" }, { join():committed "t" })
+  end)
+
+  describe("after a power failure", function()
+    local function crash()
+      assert(topic:flush() and store:topic("__consumer_offsets"):flush())
+      local copy = "cp -a '%s' '%s-crashed' && find '%s-crashed' -name '*.control' -delete"
+      assert.equal(0, disk.run(copy:format(path, path, path)))
+      store = support.open(path .. "-crashed")
+      topic = assert(store:topic "t")
+      assert.is_true(topic:latest() > 10)
+    end
+
+    it("commits the log end in a loop", function()
+      commit(10)
+      crash()
+      loop(join())
+      expire()
+      assert.equal(0, poll(join()))
+    end)
+
+    it("moves its commit across the gap in a poll, and keeps the metadata", function()
+      commit(10, "mine")
+      crash()
+      local consumer = join()
+      assert.equal(0, poll(consumer))
+      assert.same({ topic:latest(), "mine" }, { consumer:committed "t" })
+    end)
+
+    it("does so only once the program has committed the last record", function()
+      commit(8)
+      crash()
+      local consumer = join()
+      local records = assert(consumer:poll())
+      assert.equal(0, poll(consumer))
+      assert.equal(8, committed())
+      assert(consumer:commit(records[2]))
+      assert.equal(0, poll(consumer))
+      assert.equal(topic:latest(), committed())
+    end)
+  end)
+end)
