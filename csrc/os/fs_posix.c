@@ -3,6 +3,8 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <libgen.h>
+#include <limits.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/mman.h>
@@ -265,9 +267,19 @@ static int unlink_path(sdm_fs *fs, const char *path, int flags) {
   return rc;
 }
 
+/* A directory outside a store has no permissions to inherit, and the umask may be 0, as in nginx.
+** A setgid parent shows that its group is meant to share what is created in it. */
+static mode_t private_mode(const char *path) {
+  char copy[PATH_MAX];
+  struct stat parent;
+  snprintf(copy, sizeof copy, "%s", path);
+  bool is_shared = stat(dirname(copy), &parent) == 0 && (parent.st_mode & S_ISGID);
+  return is_shared ? 0770 : 0750;
+}
+
 static int mkdir_path(sdm_fs *fs, const char *path) {
   sdm_location at;
-  if (!fs->directory) return mkdirat(AT_FDCWD, path, 0777);
+  if (!fs->directory) return mkdirat(AT_FDCWD, path, private_mode(path));
   if (sdm_locate(fs, path, &at) < 0) return -1;
   int fd = sdm_directory_create(fs, &at, true);
   sdm_location_release(&at);

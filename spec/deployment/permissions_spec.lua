@@ -91,6 +91,20 @@ describe("permissions", function()
     end
   end)
 
+  for umask, expected in pairs { ["000"] = "640,750", ["022"] = "640,750", ["077"] = "600,700" } do
+    it("of a new store and its backup are private with the umask " .. umask, function()
+      assert.equal("20", box:lua(WORK, "umask " .. umask .. ";"))
+      assert.equal("true", box:lua(BACKUP, "umask 000;"))
+      assert.same({ expected, expected }, { modes "store", modes "copy" })
+    end)
+  end
+
+  it("of a new store let the group of a setgid parent write", function()
+    box:sh "chmod g+s ."
+    assert.equal("20", box:lua(WORK, "umask 000;"))
+    assert.equal("2770,660", modes "store")
+  end)
+
   for _, mode in ipairs { "'0750'", "'640'", "tonumber('750', 8)" } do
     it("of a new store follow mode = " .. mode .. ", and stay", function()
       box:lua("open { mode = " .. mode .. " }:close() open { mode = '0777' }", "umask 077;")
