@@ -14,7 +14,7 @@ local import = { summary = "Import a Kafka partition directory, with its offsets
 
 import.description = [[
 Verifies and copies DIR into a partition that has never had records. A missing store or topic is
-created. Create the topic first if it needs other configs than the defaults.]]
+created. Such a topic has no retention, and otherwise the store's defaults.]]
 
 local must = errors.must
 
