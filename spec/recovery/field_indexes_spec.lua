@@ -71,6 +71,7 @@ describe("indexes, where others have failed,", function()
     store:close()
     local file = path .. "/t-0/" .. disk.log(1)
     disk.write(file, disk.read(file):sub(1, 40))              -- the active segment's only batch is torn
+    disk.write(path .. "/t-0/sediment.accept-loss-3", "")
     topic = support.open(path):topic "t"
     assert(topic:stats().partitions[0].truncated_bytes > 0)
     assert.equal("a=1", support.words(topic:records()))

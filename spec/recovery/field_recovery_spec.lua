@@ -178,6 +178,7 @@ describe("opening, where others have failed,", function()
         store:close()
         local copy = crashed(path, lost_power)
         os.remove(copy .. "/t-0/" .. disk.log(base))
+        if base == 6 then disk.write(copy .. "/t-0/sediment.accept-loss-8", "") end
         local topic = support.open(copy):topic "t"
         local what = ("segment %d, %s"):format(base, tostring(lost_power))
         assert.equal(base == 6 and "c=1 c=2" or "d=1 d=2", support.words(topic:records { from = base == 6 and 4 or 6 }))
@@ -204,6 +205,7 @@ describe("opening, where others have failed,", function()
         for i, file in ipairs(disk.list(copy .. "/t-0", ".log")) do
           if i > left then os.execute(("rm '%s/t-0/%s'.*"):format(copy, file:gsub("%.log$", ""))) end
         end
+        disk.write(copy .. "/t-0/sediment.accept-loss-600", "")
         topic = support.open(copy):topic "t"
         assert.same({ topic:latest(), 1, "" }, { topic:earliest(), #topic:segments(), support.words(topic:records()) })
         assert(topic:latest() >= 600, "no offset is given twice")

@@ -9,6 +9,7 @@
 #include "format/codec.h"
 #include "log/offsets.h"
 #include "log/open/leader_epoch.h"
+#include "log/open/lost_end.h"
 #include "log/state.h"
 #include "log/write/write.h"
 #include "remote/manifest.h"
@@ -72,6 +73,12 @@ static int glance(sdm_adoption *a) {
   sdm_names_clear(&names);
   if (rc == 0 && !any) return sdm_fail(SDM_NOT_FOUND, "%s has no segments (no .log files): it is not a partition directory", a->from);
   return rc == 0 ? sdm_check_none_lost(a->fs, a->from) : rc;
+}
+
+/* After a clean shutdown, a corrupt last batch is a loss and not a partial write. */
+static int check_copied_end(const sdm_adoption *a) {
+  bool is_short = a->before.clean && a->log_end < a->before.end;
+  return is_short ? sdm_lost_end_report(a->fs, a->from, &a->before) : 0;
 }
 
 /* ---- the small files ---- */
@@ -142,10 +149,12 @@ static int take_checkpoints(sdm_adoption *a, sdm_adopted *out) {
 
 static int adopt(sdm_adoption *a, const sdm_adopt_options *options, sdm_adopted *out) {
   int rc = check_closed(a);
+  if (rc == 0) rc = sdm_lost_end_check_files(a->fs, a->from, &a->before);
   if (rc == 0) rc = glance(a);
   if (rc == 0) rc = sdm_adopt_copy(a->fs, a->from, a->to);
   if (rc == 0) rc = check_closed(a);       /* still: else what was copied may lack what was appended meanwhile */
   if (rc == 0) rc = sdm_adopt_verify(a);
+  if (rc == 0) rc = check_copied_end(a);
   if (rc == 0) rc = write_epochs(a);
   if (rc == 0) rc = sdm_adopt_transactions(a, options->abort_open, options->now);
   if (rc == 0) rc = take_checkpoints(a, out);

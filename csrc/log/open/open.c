@@ -7,6 +7,7 @@
 #include "format/checkpoint.h"
 #include "log/bare.h"
 #include "log/journal/parts.h"
+#include "log/open/lost_end.h"
 #include "log/open/recover.h"
 #include "log/reserve.h"
 #include "log/state.h"
@@ -89,12 +90,27 @@ static int take_over(sdm_log *l, const sdm_log_config *cfg, int64_t now) {
   return rc;
 }
 
+/* Recovery makes this check too, but a corrupt backup should not even gain a control page. Without
+** the page there is no lock, so a failure counts only if no other process has created it since. */
+static int check_end_without_page(sdm_log *l) {
+  sdm_state_file state;
+  int rc = sdm_fs_has(l->fs, l->dir, SDM_CONTROL_NAME);
+  if (rc != 0) return rc < 0 ? rc : 0;
+  rc = sdm_log_state_read(l->fs, l->dir, &state);
+  if (rc == 0) rc = sdm_lost_end_check(l, &state);
+  if (rc == 0) return 0;
+  sdm_failure why = {0};
+  sdm_failure_note(&why, rc);
+  return sdm_fs_has(l->fs, l->dir, SDM_CONTROL_NAME) == 1 ? 0 : sdm_failure_tell(&why);
+}
+
 static int open_writable(sdm_log *l, const sdm_log_config *cfg, int64_t now) {
   l->owner = sdm_lock_owner_ref(l->env->owner);
   l->generation = UINT64_MAX;
   /* A store may have more partitions than the process has descriptors. */
   int rc = sdm_fs_pin(l->fs, l->dir, SDM_PIN_VERIFY, &l->pinned);
   if (rc == 0) l->fs = l->pinned;
+  if (rc == 0) rc = check_end_without_page(l);
   if (rc == 0)
     rc = sdm_control_map_locked(l->fs, l->dir, l->env->incarnation, &l->control_file, &l->control);
   if (rc == SDM_NOT_FOUND) rc = sdm_log_topic_deleted(l); /* the folder was there a moment ago */
@@ -105,6 +121,18 @@ static int open_writable(sdm_log *l, const sdm_log_config *cfg, int64_t now) {
   if (l->count > 0) return 0; /* Recovery has listed the segments. */
   /* Retention must see the remote segments that the log start passes. */
   return !cfg->remote_enable && sdm_log_list_active(l) == 1 ? 0 : sdm_log_sync(l);
+}
+
+/* Without any segment, only the state file shows that the directory had records. */
+static int open_readonly(sdm_log *l) {
+  sdm_state_file state;
+  sdm_failure why = {0};
+  int rc = sdm_bare_open(l);
+  if (rc != SDM_NOT_FOUND) return rc;
+  sdm_failure_note(&why, rc);
+  rc = sdm_log_state_read(l->fs, l->dir, &state);
+  if (rc == 0) rc = sdm_lost_end_check(l, &state);
+  return rc == SDM_CORRUPT ? rc : sdm_failure_tell(&why);
 }
 
 static int open_log(sdm_env *env, const char *topic, int32_t partition, const sdm_log_config *cfg,
@@ -118,7 +146,7 @@ static int open_log(sdm_env *env, const char *topic, int32_t partition, const sd
   sdm_log_set_config(l, cfg);
   l->writable = env->writable;
   if (!env->writable) l->pinned = sdm_fs_ref(l->fs);
-  int rc = env->writable ? open_writable(l, cfg, now) : sdm_bare_open(l);
+  int rc = env->writable ? open_writable(l, cfg, now) : open_readonly(l);
   if (rc < 0) {
     sdm_log_unref(l);
     return sdm_fail_within(rc, "partition %s-%d: ", topic, partition);
@@ -169,7 +197,7 @@ static int open_bare(sdm_fs *fs, sdm_env *store, const char *dir, sdm_log **out)
   l->remote = store ? sdm_remote_ref(store->remote) : NULL;
   int rc = l->fs->path_info(l->fs, l->dir, &info);
   if (rc == 0 && !info.directory) rc = sdm_no_directory(l->dir);
-  if (rc == 0) rc = sdm_bare_open(l);
+  if (rc == 0) rc = open_readonly(l);
   if (rc < 0) {
     sdm_log_unref(l);
     return rc;

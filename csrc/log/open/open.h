@@ -4,6 +4,7 @@
 ** - The indexes and the batches after the last index entry are always checked. Closed segments are
 **   truncated only after a power failure, which also rebuilds the digests above the recovery point
 **   unless both their inode and size match.
+** - A log that has lost the end of a clean shutdown is not recovered (lost_end.h).
 ** - A lost segment gets an empty .log, which its digest reports as truncated. A first segment that
 **   is missing after a clean shutdown counts in corrupt_batches.
 ** - The append buffer is written uncompressed, or kept if the disk is full. One from the same boot

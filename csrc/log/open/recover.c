@@ -19,6 +19,7 @@
 #include "format/state_file.h"
 #include "log/offsets.h"
 #include "log/open/leader_epoch.h"
+#include "log/open/lost_end.h"
 #include "log/open/tail.h"
 #include "log/remote_segments.h"
 #include "log/stage.h"
@@ -92,6 +93,16 @@ static int read_before(recovery *r) {
   r->recovery_point = sdm_offsets_hint(l->env, SDM_RECOVERY_CHECKPOINT, l->topic, l->partition);
   if (r->same_boot && atomic_load(&r->before->log_start) > r->log_start) r->log_start = atomic_load(&r->before->log_start);
   return 0;
+}
+
+/* The old page names the segment that had the clean end, which usually spares the check a listing. */
+static int check_end(recovery *r) {
+  const sdm_end *page = sdm_control_end(r->before);
+  sdm_file_info info;
+  if (!r->state.clean) return 0;
+  bool is_named = page->sealed_end == r->state.end && page->position == r->state.position;
+  if (is_named && sdm_segment_path_info(r->log->fs, r->log->dir, page->active_base, SDM_FILE_LOG, "", &info) == 0 && info.size >= page->position) return 0;
+  return sdm_lost_end_check(r->log, &r->state);
 }
 
 /* The lowest offset at which the log may go on without giving one twice. */
@@ -539,6 +550,7 @@ static int go_on(recovery *r) {
 int sdm_recover(sdm_log *l, const sdm_log_config *cfg, int64_t now) {
   recovery r = {.log = l, .cfg = cfg, .now = now};
   int rc = read_before(&r);
+  if (rc == 0) rc = check_end(&r);
   if (rc == 0) rc = recover_segments(&r);
   if (rc == 0) rc = save_stage(&r);
   if (rc == 0) {
@@ -549,6 +561,7 @@ int sdm_recover(sdm_log *l, const sdm_log_config *cfg, int64_t now) {
     atomic_store(&l->control->incarnation, UNFINISHED);      /* should the rest fail, the next recovery can believe this page */
     rc = go_on(&r);
   }
+  if (rc == 0 && r.state.clean && !r.as_told) sdm_lost_end_remove_marker(l, &r.state);
   if (rc == 0) rc = sdm_control_activate(l->control, l->control_inode, l->env->incarnation);
   sdm_free(r.before);
   sdm_free(r.bases);
