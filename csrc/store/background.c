@@ -20,6 +20,7 @@
 #include "store/election.h"
 #include "store/flush_pass.h"
 #include "store/groups/holds.h"
+#include "store/pause.h"
 #include "store/table/sweep.h"
 #include "store/upkeep.h"
 #include "tier/tier.h"
@@ -166,7 +167,8 @@ static void work(sdm_background *b) {
   if (due(&b->next_release, RELEASE_MS)) sdm_release_old_files(s);
   b->election.offers_scripts = sdm_policy_can_run() && (uptime >= o.initial_task_delay_ms || uptime >= o.cleaner_backoff_ms);
   bool leads = sdm_store_refresh(s) >= 0 && sdm_election_poll(s, &b->election);       /* in every process, which so lets go of what others have deleted */
-  b->is_sweeping = leads && sdm_sweeper_step(&b->sweeper, s, sdm_store_now(s));
+  bool may_delete = !sdm_cleanup_is_paused(s);
+  b->is_sweeping = leads && may_delete && sdm_sweeper_step(&b->sweeper, s, sdm_store_now(s));
   if (!leads) {
     sdm_sweeper_clear(&b->sweeper);
     sdm_flush_pass_end(&b->flushes);
@@ -179,13 +181,14 @@ static void work(sdm_background *b) {
   flush_due(b, &o);
   sdm_journal_maintain(s, SDM_TRIM_IF_DUE);
   bool full = due(&b->next_space, FULL_DISK_MS) && sdm_reserve_disk_is_full(&s->env);
-  if (full || (uptime >= o.initial_task_delay_ms && due(&b->next_retention, o.retention_check_interval_ms))) {
+  bool retains = may_delete && (full || (uptime >= o.initial_task_delay_ms && due(&b->next_retention, o.retention_check_interval_ms)));
+  if (retains) {
     each_log(b, &t, NULL, retain_job);
     if (!stopping(b)) sdm_store_end_retention(s, sdm_store_now(s), &(sdm_failure){0}, &(sdm_maintain_report){0});
     b->election.needs_scripts = sdm_store_leaves_scripts(s);
     sdm_reserve_keep(&s->env);
   }
-  if (uptime >= o.cleaner_backoff_ms) clean(b, &t);
+  if (may_delete && uptime >= o.cleaner_backoff_ms) clean(b, &t);
   /* A store that is idle after its start writes its first checkpoint at once, and so stays quiet. */
   if ((is_idle || uptime >= o.flush_checkpoint_interval_ms) && due(&b->next_checkpoint, o.flush_checkpoint_interval_ms)) sdm_store_checkpoint(s);
 }
@@ -199,6 +202,7 @@ static int64_t tick_of(sdm_store *s) {
 /* A host may forbid new threads after this one has started. Uploads then run here. */
 static void run_tier(sdm_background *b) {
   sdm_store *s = b->store;
+  if (sdm_cleanup_is_paused(s)) return;
   sdm_tier_thread_start(s, &b->tier);
   if (b->tier || !sdm_store_has_tier(s) || sdm_monotonic_ms() < b->next_upload) return;
   sdm_tier_round(s, SDM_ROUND_BACKGROUND, sdm_store_now(s));

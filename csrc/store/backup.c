@@ -11,6 +11,7 @@
 #include "log/offsets.h"
 #include "os/host.h"
 #include "store/backup.h"
+#include "store/pause.h"
 #include "store/run_file.h"
 #include "tier/record.h"
 
@@ -359,7 +360,7 @@ static int copy_tier_record(backup *b) {
 static int write_origin(backup *b) {
   char text[32];
   int size = snprintf(text, sizeof text, "%lld\n", (long long)b->now);
-  return sdm_fs_replace(b->fs, b->to, "sediment.origin", text, (size_t)size);
+  return sdm_fs_replace(b->fs, b->to, SDM_ORIGIN_NAME, text, (size_t)size);
 }
 
 /* From the topics file on it is a store; the mark says nothing any more, and may stay. */

@@ -6,6 +6,7 @@
 #include "cleaner/erase.h"
 #include "cleaner/uncleanable.h"
 #include "store/groups/holds.h"
+#include "store/pause.h"
 #include "store/table/sweep.h"
 #include "store/upkeep.h"
 #include "tier/tier.h"
@@ -20,7 +21,7 @@ static bool is_overdue(sdm_store *s, int64_t last_ms, const sdm_options *o) {
 static bool compacts(const sdm_options *o) { return o->cleaner_enable && o->cleaner_threads > 0; }
 
 bool sdm_catch_up_due(sdm_store *s) {
-  if (!s->background || sdm_store_check(s) < 0) return false;
+  if (!s->background || sdm_store_check(s) < 0 || sdm_cleanup_is_paused(s)) return false;
   sdm_options o = sdm_store_copy_options(s);
   return is_overdue(s, atomic_load(&s->control->retained_ms), &o) ||
          (compacts(&o) && is_overdue(s, atomic_load(&s->control->compacted_ms), &o));
@@ -60,7 +61,8 @@ void sdm_catch_up_bookkeeping(sdm_store *s, int64_t now) {
   sdm_options o = sdm_store_copy_options(s);
   sdm_topic_entry *topics;
   size_t count;
-  if (sdm_store_check_writable(s) < 0 || sdm_store_copy_topics(s, &topics, &count) < 0) return;
+  if (sdm_store_check_writable(s) < 0 || sdm_cleanup_is_paused(s)) return;
+  if (sdm_store_copy_topics(s, &topics, &count) < 0) return;
   for (const sdm_topic_entry *t = topics; t < topics + count; t++) {
     if (t->state != SDM_TOPIC_LIVE) continue;
     if (!sdm_may_be_bookkeeping(t->name, sdm_config_kind(&t->config))) continue;

@@ -5,6 +5,7 @@
 #include "log/read/cut.h"
 #include "log/read/search.h"
 #include "store/flusher.h"
+#include "store/pause.h"
 #include "store/transaction/buffer.h"
 
 enum { MOST_TRIES = 100 };
@@ -248,6 +249,12 @@ static bool has_replaced_log(const sdm_commit *c) {
   return false;
 }
 
+static void resume_cleanup(const sdm_transaction *tx) {
+  for (size_t i = 0; i < topic_count(tx); i++) {
+    if (topic_at(tx, i)->count > 0) sdm_cleanup_resume_after_append(topic_at(tx, i)->topic);
+  }
+}
+
 int sdm_transaction_commit(sdm_transaction *tx, int64_t now) {
   sdm_commit *c = &tx->commit;
   c->count = 0;
@@ -262,6 +269,7 @@ int sdm_transaction_commit(sdm_transaction *tx, int64_t now) {
     rc = tries < MOST_TRIES ? check_unlocked(tx, now) : SDM_COMMIT_LOCKED;
     if (has_replaced_log(c)) rc = SDM_COMMIT_LOCKED;
   }
+  if (rc == SDM_COMMIT_DONE) resume_cleanup(tx);
   return rc == SDM_BUSY && has_replaced_log(c) ? SDM_COMMIT_LOCKED : rc;
 }
 
