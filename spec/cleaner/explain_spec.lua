@@ -73,7 +73,7 @@ describe("topic:explain", function()
     assert(topic:alter { min_compaction_lag_ms = 0 } and topic:compact())
     assert.equal("latest_value", (summary(topic, { key = 7 })))
     segment(topic, 7, nil)
-    assert.equal("dirty_ratio, dirty_ratio", (summary(topic, { key = 7 })))
+    assert.equal("dirty_ratio 604800001, delete_horizon 691200001", (summary(topic, { key = 7 })))
     topic:compact { force = true }
     assert.equal("delete_horizon 86400000", (summary(topic, { key = 7 })))
     assert.same({}, topic:explain({ key = "other" }).partitions)

@@ -33,7 +33,7 @@ describe("cleanup.policy of a live topic", function()
 
     assert.is_true(topic:alter({}, { "cleanup.policy", "retention.ms" }))
     assert.same({ value = "delete", source = "default" }, described())
-    assert.same({ value = 604800000, source = "default" }, topic:describe()["retention.ms"])
+    assert.same({ value = -1, source = "default" }, topic:describe()["retention.ms"])
     assert.equal("policy", select(3, topic:compact()))
     assert(topic:append(nil, "v"))
   end)

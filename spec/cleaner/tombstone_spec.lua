@@ -81,7 +81,7 @@ describe("tombstones", function()
     topic:append_batch { { key = "next", value = "v", timestamp = 1700000000002 } }
     clean(topic, 1700000100000)
     assert.equal(1, clean(topic, 1700086500000).tombstones_removed)
-    assert.same({ 1, 1 }, { #batches(topic), batches(topic)[1].base_offset })
+    assert.same({ 0, 1 }, { #batches(topic, 1), #batches(topic, 2) })
   end)
 
   it("go when now reaches the horizon, not before", function()

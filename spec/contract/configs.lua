@@ -11,7 +11,7 @@ it("are described with their values, and where they come from", function()
   assert.same({ value = 0.25, source = "topic" }, d["min.cleanable.dirty.ratio"])
   assert.same({ value = false, source = "topic" }, d.preallocate)
   assert.same({ value = "delete", source = "default" }, d["cleanup.policy"])
-  assert.equal(math.maxinteger or 2 ^ 63, config["flush.ms"])
+  assert.equal(math.maxinteger or 2 ^ 63, config["flush.messages"])
   assert.same({ 86400000, 0.25, 1048588 }, { config["retention.ms"], config["min.cleanable.dirty.ratio"], config["max.message.bytes"] })
 end)
 
