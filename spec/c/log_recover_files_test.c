@@ -152,6 +152,7 @@ TEST(a_lost_last_segment_is_counted) {
     int64_t size = fixture_size(&f, "00000000000000000006.log");
     end(&f, how);
     fixture_remove(&f, "00000000000000000006.log");
+    if (how == CLOSES) fixture_write(&f, "sediment.accept-loss-12", "", 0, 0);
     fixture_open(&f);
     CHECK_INT(truncated(&f), how == LOSES_POWER ? 0 : size);
     CHECK_INT(log_end(&f), how == LOSES_POWER ? 3 + RESERVED : 12);

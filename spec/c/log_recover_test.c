@@ -338,6 +338,7 @@ TEST(all_files_missing) {
     fixture_remove(&f, LOG0);
     fixture_remove(&f, "00000000000000000000.index");
     fixture_remove(&f, "00000000000000000000.timeindex");
+    if (how == CLOSES) fixture_write(&f, "sediment.accept-loss-12", "", 0, 0);
     if (how == ENDINGS) {
       fixture_remove(&f, SDM_STATE_NAME);
       fixture_remove(&f, SDM_CONTROL_NAME);
