@@ -201,6 +201,23 @@ describe("a hosted cluster", function()
       assert.equal(123456, config_of(target)["retention.ms"].value)
       assert.equal(10000, config_of "__sediment_mirrors"["delete.retention.ms"].value)
       assert.equal("delete", config_of(letters)["cleanup.policy"].value)
+      assert.same({ value = -1, source = "topic" }, config_of(letters)["retention.ms"])
+    end)
+
+    it("applies its own retention where it rejects an unlimited one", function()
+      local target, letters = real.fresh "capped", real.fresh "capped"
+      assert(assert(edge:topic(target, {})):append("k", "v"))
+      finish(assert(sediment.mirror {
+        source = edge, target = real.PATH, topic = target, dead_letter = letters,
+      }))
+      local job_letters = real.fresh "capped"
+      finish(assert(real.open { state_dir = support.path() }:job {
+        group = real.fresh "job", topics = { target }, dead_letter = job_letters, on_record = error,
+      }))
+      assert.equal(1, count_records(assert(admin:topic(job_letters))))
+      for _, created in ipairs { target, letters, job_letters } do
+        assert.not_equal("topic", config_of(created)["retention.ms"].source)
+      end
     end)
 
     it("gets the target of a row mirror", function()

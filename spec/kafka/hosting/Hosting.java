@@ -13,6 +13,8 @@ public class Hosting implements CreateTopicPolicy, AlterConfigPolicy {
 
   public void validate(CreateTopicPolicy.RequestMetadata request) {
     check(request.configs());
+    if (request.topic().startsWith("capped") && number(request.configs(), "retention.ms", 0) < 0)
+      throw new PolicyViolationException("retention.ms must have a limit");
     if (!request.topic().startsWith("strict")) return;
     if (request.configs().containsKey("flush.ms"))
       throw new InvalidConfigurationException("a config cannot be set");
