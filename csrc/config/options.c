@@ -39,7 +39,7 @@ static const option OPTIONS[] = {
   INT("log.retention.check.interval.ms", MS, 300000, 1, INT64_MAX, retention_check_interval_ms),
   INT("offset.metadata.max.bytes", BYTES, 4096, 0, INT16_MAX, offset_metadata_max_bytes),
   INT("offsets.retention.check.interval.ms", MS, 600000, 1, INT64_MAX, offsets_check_interval_ms),
-  INT("offsets.retention.minutes", SDM_UNIT_NONE, 10080, 1, INT32_MAX, offsets_retention_minutes),
+  INT("offsets.retention.minutes", SDM_UNIT_NONE, -1, 1, INT32_MAX, offsets_retention_minutes),
   INT("offsets.topic.num.partitions", SDM_UNIT_NONE, 1, 1, 10000, offsets_partitions),
   INT("offsets.topic.segment.bytes", BYTES, 104857600, 14, INT32_MAX, offsets_segment_bytes),
   INT("remote.log.manager.task.interval.ms", MS, 30000, 1, INT32_MAX, remote_task_interval_ms),

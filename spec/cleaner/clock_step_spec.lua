@@ -84,7 +84,8 @@ describe("a clock that steps back and returns", function()
   end
 
   it("keeps a group's commits", function()
-    local topic, store = support.topic { retention_ms = -1 }
+    local options = { offsets_retention_minutes = "7d" }
+    local topic, store = support.topic({ retention_ms = -1 }, { options = options })
     assert(topic:append("k", "v"))
     local consumer = assert(store:consumer { group = "g", topics = { "t" } })
     assert(consumer:poll() and consumer:commit())

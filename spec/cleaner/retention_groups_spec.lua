@@ -304,7 +304,7 @@ describe("retention.groups", function()
   end)
 
   it("keeps the commits of named groups from expiring", function()
-    begin()
+    begin(nil, { options = { offsets_retention_minutes = "7d" } })
     fill(1)
     commit("a", 5)
     commit("other", 5)

@@ -42,7 +42,7 @@ describe("a tombstone of store:kv", function()
 
   local function write() assert(users:put("b", "3")) end
 
-  -- Unlike those of a job, a consumer's commits expire.
+  -- Unlike a job's group, one of consumers is idle after a week without members.
   local function stay() return assert(store:consumer { group = "g", topics = { "users" } }) end
 
   it("waits a week for a consumer, but its value does not", function()

@@ -217,6 +217,7 @@ describe("a job", function()
   end)
 
   it("has commits that do not expire, also after groups --seek", function()
+    support.open(directory .. "/store", { options = { offsets_retention_minutes = "7d" } })
     commands.fill(3, { retention_ms = -1 })
     commands.write(commands.COUNT)
     run()

@@ -409,8 +409,8 @@ describe("offsets that nobody uses any more", function()
 
   local WEEK = 7 * 24 * 3600 * 1000
 
-  it("expire a week after the last member has left", function()
-    local store = support.open()
+  it("expire offsets.retention.minutes after the last member has left", function()
+    local store = support.open(nil, { options = { offsets_retention_minutes = "7d" } })
     local topic = store:topic("t", {})
     for _ = 1, 3 do topic:append("k", "v") end
     local c = assert(store:consumer { group = "g", topics = { "t" } })

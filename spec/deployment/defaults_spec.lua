@@ -66,6 +66,8 @@ describe("saved defaults", function()
     assert.same({ "g" }, groups_a_month_later())
     assert.equal(525600, store:defaults()["offsets.retention.minutes"])
     assert(store:unset_defaults { "offsets.retention.minutes" })
+    assert.same({ "g" }, groups_a_month_later())
+    box:lua "open { options = { offsets_retention_minutes = 10080 } }"
     assert.same({}, groups_a_month_later())
   end)
 

@@ -26,8 +26,6 @@ end
 -- Returns the next key, or "resync".
 function remote.read_as_new_group(worker, group)
   local store = worker.store()
-  -- The processes have different clocks, so one could expire the commit of another.
-  require("sediment.local.offsets").make_permanent(store, group)
   local consumer = worker.must(store:consumer { group = group, topics = { NAME } })
   local records, message, code = consumer:poll { max = 1 }
   if records then worker.must(consumer:commit()) end
