@@ -10,6 +10,7 @@
 #include "format/epochs.h"
 #include "log/admin/script_marker.h"
 #include "log/offsets.h"
+#include "log/open/lost_end.h"
 #include "log/stage.h"
 #include "log/late_purges.h"
 #include "log/state.h"
@@ -260,6 +261,8 @@ static int read_end(backup *b) {
 /* Somebody may have opened and closed the store since the list was taken. */
 static int in_disorder(backup *b) {
   if (b->attempts++ < PATIENCE) return sdm_fail(SDM_NOT_FOUND, "%s does not end at the position recorded in the partition state", b->log->dir);
+  int rc = sdm_lost_end_check(b->log, &b->state);
+  if (rc < 0) return sdm_fail_within(rc, "%s: ", b->log->dir);
   return sdm_fail(SDM_BUSY, "%s was not shut down cleanly; open the store and close it once, or back up while it is open", b->log->dir);
 }
 
