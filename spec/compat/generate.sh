@@ -41,6 +41,7 @@ generate() {                              # generate NAME WRITER ENDING
 for ending in closed killed; do
     generate "format-$version-$ending" write_store "$ending"
     generate "newcomer-$version-$ending" write_new_group "$ending"
+    generate "late-purge-$version-$ending" write_late_purge "$ending"
     for name in state progress application declared scripted ready shipping kinds; do
         generate "$name-$version-$ending" "write_$name" "$ending"
     done

@@ -1,5 +1,6 @@
 -- A policy script can keep a tombstone below the purge floor, and purge it later.
 local commands = require "commands"
+local core = require "sediment.core"
 local scripts = require "scripts"
 local support = require "support"
 
@@ -110,6 +111,18 @@ describe("a late purge", function()
     pass(5)
     move "after"
     assert.same({ "resync", "a" }, { poll(join "before"), poll(join "after", 1) })
+  end)
+
+  it("is still reported in a backup, and in a store that imports it", function()
+    pass(5)
+    local function late_purges(of) return { core.late_purges(assert(of:topic "t"), 0, 0) } end
+    local saved = late_purges(store)
+    assert.is_true(saved[1] > 0)
+    support.succeeded(scripts.sediment(directory, "backup", "saved", "--store", "store"))
+    support.succeeded(
+      scripts.sediment(directory, "import", "t", "saved/t-0", "--store", "imported"))
+    assert.same(saved, late_purges(support.open(directory .. "/saved")))
+    assert.same(saved, late_purges(support.open(directory .. "/imported")))
   end)
 
   it("is reported to a loop that reuses its record", function()

@@ -23,6 +23,7 @@
 #include "log/open/tail.h"
 #include "log/remote_segments.h"
 #include "log/stage.h"
+#include "log/late_purges.h"
 #include "log/state.h"
 #include "log/write/producer_snapshot.h"
 #include "log/write/write.h"
@@ -458,6 +459,7 @@ static void publish(recovery *r) {
   atomic_store(&c->log_start, start);
   atomic_store(&c->durable_end, durable < r->end.sealed_end ? durable : r->end.sealed_end);
   atomic_store(&c->purge_floor, floor);
+  sdm_late_purges_store(c, r->state.late_purges);
   atomic_store(&c->dirty_since_ms, durable < r->end.sealed_end ? r->now : -1);
   atomic_store(&c->truncated_bytes, r->truncated);
   atomic_store(&c->corrupt_batches, r->corrupt);
