@@ -248,7 +248,8 @@ describe("sediment report", function()
       return pending "Chromium is not installed"
     end
     support.now = os.time() * 1000 - 9 * DAY
-    local path, store, topic = support.begin { cleanup_policy = "compact,delete" }
+    local path, store, topic =
+      support.begin { cleanup_policy = "compact,delete", retention_ms = "7d" }
     for i = 1, 3 do
       assert(topic:append("SECRET" .. i, "SECRET"))
       if i < 3 then assert(topic:roll()) end
