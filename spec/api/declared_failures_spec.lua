@@ -20,7 +20,9 @@ describe("a declared", function()
   after_each(fixture.cleanup)
 
   it("dict logs once that its topic is unfit, since callers take nil for a missing key", function()
-    local path, store, topic = support.begin { cleanup_policy = "compact,delete", retention_ms = "7d" }
+    local path, store, topic = support.begin {
+      cleanup_policy = "compact,delete", retention_ms = "7d",
+    }
     local handle = assert(open(path, { background = false }))
     local dict = assert(Dict.new(handle, "t"))
     has_forked = true

@@ -78,6 +78,7 @@ TEST(counters_account_for_every_byte_and_outlast_a_restart) {
   sdm_log_counters n, later;
   store_open(&f, (sdm_store_options){0});
   store_set(&f, "cleanup.policy", "compact,delete");
+  store_set(&f, "retention.ms", "7d");
   for (int i = 0; i < 10; i++) must(store_append(&f, &RECORD, T0));
   sdm_log_get_counters(f.log, &n);
   CHECK(n.records_appended == 10 && n.flushes == 0 && n.cleans == 0 && n.maintained_ms == -1);

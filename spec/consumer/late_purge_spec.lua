@@ -105,7 +105,7 @@ describe("a late purge", function()
 
   it("is reported to a group that was moved before it, but not after it", function()
     local function move(group)
-      scripts.sediment(directory, "groups", group, "--seek", "2", "--topic", "t", "--store", "store")
+      scripts.sediment(directory, "groups", group, "--seek", "2", "--topic=t", "--store=store")
     end
     move "before"
     pass(5)

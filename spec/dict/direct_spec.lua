@@ -109,7 +109,8 @@ describe("a dict on the system clock", function()
   end)
 
   it("rejects a topic whose retention can delete keys, and leaves it as it is", function()
-    local topic = assert(store:topic("t", { cleanup_policy = "compact,delete" }))
+    local config = { cleanup_policy = "compact,delete", retention_ms = "7d" }
+    local topic = assert(store:topic("t", config))
     local _, message, code = Dict.new(store, "t")
     assert.matches("retention can delete live keys of topic 't'", message)
     assert.same({ "policy", "none" }, { code, topic:config().kind })

@@ -142,7 +142,9 @@ describe("the target of a copy or a mirror", function()
   end)
 
   for pattern, configs in pairs {
-    ["keeps %(retention.ms=7d%)"] = { { cleanup_policy = "compact" }, { retention_ms = "7d" } },
+    ["keeps %(retention.ms=7d%)"] = {
+        { cleanup_policy = "compact" }, { retention_ms = "7d" },
+      },
     ["keeps %(retention.ms=1d%)"] = { {}, { retention_ms = DAY } },
     ["keeps %(retention.bytes=1000%)"] = { {}, { retention_bytes = 1000 } },
     ["keeps %(cleanup.policy=compact%)"] = { {}, { cleanup_policy = "compact" } },

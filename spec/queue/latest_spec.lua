@@ -145,7 +145,7 @@ describe("a queue with latest", function()
   end)
 
   it("needs a topic that keeps its keys", function()
-    assert(store:topic("u", {}))
+    assert(store:topic("u", { retention_ms = "7d" }))
     assert.equal("policy", select(3, store:queue("u", { group = "h", latest = true })))
     assert.equal("unknown_topic", select(3, store:topic "u.h.state"))
   end)

@@ -26,7 +26,7 @@ describe("maintain", function()
 
     support.now = support.now + 1001
     local report = assert(store:maintain())
-    assert.same({ 1, 1, 1, 1, 0 }, { report.rolled, report.cleaned, report.segments, report.flushed, report.failed })
+    assert.same({ 1, 1, 1, 3, 0 }, { report.rolled, report.cleaned, report.segments, report.flushed, report.failed })
     assert.equal(2, #idle:segments())
     assert.equal("a-", support.words(dirty:records()))
     assert.same({ 1, 1 }, { old:earliest(), old:latest() })

@@ -10,12 +10,12 @@ local DAY = 86400000
 -- name, default, least, most
 local NUMBERS = {
   { "segment.bytes", 1073741824, 14, MAX_INT }, { "segment.ms", 7 * DAY, 1, FOREVER }, { "segment.jitter.ms", 0, 0, FOREVER },
-  { "segment.index.bytes", 10485760, 4, MAX_INT }, { "index.interval.bytes", 4096, 0, MAX_INT }, { "retention.ms", 7 * DAY, -1, FOREVER },
+  { "segment.index.bytes", 10485760, 4, MAX_INT }, { "index.interval.bytes", 4096, 0, MAX_INT }, { "retention.ms", -1, -1, FOREVER },
   { "file.delete.delay.ms", 60000, 0, FOREVER }, { "delete.retention.ms", DAY, 0, FOREVER },
-  { "max.compaction.lag.ms", FOREVER, 1, FOREVER },
+  { "max.compaction.lag.ms", 7 * DAY, 1, FOREVER },
   { "min.compaction.lag.ms", 0, 0, FOREVER }, { "max.message.bytes", 1048588, 0, MAX_INT }, { "flush.messages", FOREVER, 1, FOREVER },
   { "message.timestamp.before.max.ms", FOREVER, 0, FOREVER }, { "message.timestamp.after.max.ms", 3600000, 0, FOREVER },
-  { "flush.ms", FOREVER, 0, FOREVER }, { "retention.bytes", -1, nil, FOREVER }, { "compression.zstd.level", 3, -131072, 22 },
+  { "flush.ms", 1000, 0, FOREVER }, { "retention.bytes", -1, nil, FOREVER }, { "compression.zstd.level", 3, -131072, 22 },
   { "compression.lz4.level", 9, 1, 17 }, { "policy.interval.ms", 3600000, 1, FOREVER }, { "compression.gzip.level", -1, -1, 9 },
   { "local.retention.bytes", -2, -2, FOREVER }, { "local.retention.ms", -2, -2, FOREVER },
 }

@@ -69,7 +69,7 @@ describe("files with the names of segments that cannot be", function()
 
   it("are left alone", function()
     local path, store = support.begin()
-    local topic = store:topic("t", { file_delete_delay_ms = 0 })
+    local topic = store:topic("t", { file_delete_delay_ms = 0, retention_ms = "7d" })
     topic:append("k", "v")
     store:close()
     local names = { "09223372036854775807.log", "09223372036854775808.log", "99999999999999999999.log", "0000000000000000001.log",

@@ -62,7 +62,8 @@ describe("optional limits", function()
     for _, reject in pairs(REJECTIONS) do
       local define = cluster({ "retention.ms" }, reject)
       local config = set_aside.create(define, { segment_ms = 1 }, true)
-      assert.same({ ["cleanup.policy"] = "delete", ["retention.bytes"] = -1, segment_ms = 1 }, config)
+      assert.same({ ["cleanup.policy"] = "delete", ["retention.bytes"] = -1, segment_ms = 1 },
+        config)
       local ok, created = pcall(set_aside.create, define, { ["retention.ms"] = 1 }, true)
       assert.is_falsy(ok and created)
     end

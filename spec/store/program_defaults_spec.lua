@@ -83,7 +83,7 @@ describe("a program's defaults", function()
     assert(side:topic("own", { cleanup_policy = "compact" }):erase "k")
     support.now = support.now + 2 * DAY
     assert.equal(0, side:maintain().segments)
-    assert.equal(7 * DAY, config("ledger", "retention.ms"))
+    assert.equal(-1, config("ledger", "retention.ms"))
   end)
 
   it("reach an existing topic that the program reads, and return after a reset", function()
@@ -140,7 +140,7 @@ describe("a program's defaults", function()
     assert(open():topic("other", {}))
     local store = open { retention_ms = HOUR }
     assert(store:topic("mine", {}))
-    assert.matches("3600000 in the topics that its program opens, otherwise 604800000",
+    assert.matches("3600000 in the topics that its program opens, otherwise -1",
       (scripts.sediment(".", "defaults", "--store", path):gsub(",(%d)", "%1")))
     for _, ms in ipairs { DAY, 60000 } do
       scripts.sediment(".", "defaults", "--set", "retention.ms=" .. ms, "--store", path)

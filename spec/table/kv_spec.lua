@@ -24,7 +24,7 @@ describe("store:kv", function()
       assert.is_nil(kv:get "b")
       assert(store:delete_topic "t")
       assert.equal("unknown_topic", select(2, pcall(kv.get, kv, "a")).code)
-      topic = assert(store:topic("t", {}))
+      topic = assert(store:topic("t", { retention_ms = "7d" }))
       assert.equal("policy", select(2, pcall(kv.get, kv, "a")).code)
       assert(topic:alter { cleanup_policy = "compact" } and topic:append("c", 3))
       assert.same({ "3", 1 }, { kv:get "c", kv:count(), (kv:get "a") })
@@ -188,7 +188,7 @@ describe("another table", function()
       function(t) return t:expire("short", "8d") end,
       function(t) return store:transaction(function(tx) tx:put(t, "k", 1) end) end,
     } do
-      local topic = assert(store:topic("t" .. i, {}))
+      local topic = assert(store:topic("t" .. i, { retention_ms = "7d" }))
       local t = assert(store:table("t" .. i, { shared = true }))
       assert(t:put("short", 1, { ttl = "1d" }) and t:incr "short")
       assert(t:put("short", 3, { keep_ttl = true }))
@@ -207,12 +207,13 @@ describe("another table", function()
     } })
     local t = assert(store:kv "t")
     assert(t:put("k", 1) and t:wait(0) and #lines == 0)
-    assert(store:topic("t"):alter { cleanup_policy = "compact,delete" } and t:wait(0))
+    assert(store:topic("t"):alter { cleanup_policy = "compact,delete", retention_ms = "7d" })
+    assert(t:wait(0))
     assert.matches("retention can delete live keys of the table t", lines[1])
   end)
 
   it("warns about a rare write among many, and about a script that deletes", function()
-    local topic, store = support.topic { cleanup_policy = "compact" }
+    local topic, store = support.topic { cleanup_policy = "compact", retention_ms = "7d" }
     for _, options in ipairs { false, { ttl = "8d" } } do
       local t = assert(store:table "t")
       for i = 1, 500 do assert(t:put(i, 1, { ttl = "1h" })) end

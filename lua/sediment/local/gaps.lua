@@ -20,7 +20,12 @@ local function commit_gap(backend, share, gap)
   if not commit or commit.offset < gap.from then return false end
   if commit.offset > gap.from then return true end
   local list = backend:prepare_commit {
-    { topic = share.topic, partition = share.partition, offset = gap.to, metadata = commit.metadata },
+    {
+      topic = share.topic,
+      partition = share.partition,
+      offset = gap.to,
+      metadata = commit.metadata,
+    },
   }
   return backend.member:while_owned(list, function() return backend.commits:put(list) end)
 end
