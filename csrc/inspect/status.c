@@ -45,7 +45,7 @@ int sdm_store_get_status(sdm_store *s, sdm_store_status *out) {
   int rc = sdm_store_check(s);
   if (rc < 0) return rc;
   *out = (sdm_store_status){.maintained = s->background != NULL};
-  out->is_paused = s->env.writable && sdm_cleanup_is_paused(s);
+  out->is_paused = s->env.writable ? sdm_cleanup_is_paused(s) : sdm_is_unused_backup(s) == 1;
   if (read_page(s->env.fs, s->env.root, &page, sizeof page) &&
       memcmp(page.magic, SDM_STORE_PAGE_MAGIC, sizeof page.magic) == 0 &&
       !sdm_layout_is_foreign(&page.checkpoint_lock)) {

@@ -6,7 +6,7 @@
 
 typedef struct sdm_store_status {
   bool maintained;       /* a live process runs background maintenance */
-  bool is_paused;        /* store/pause.h; known only to a writer */
+  bool is_paused;        /* store/pause.h */
   int64_t maintained_ms; /* the last retention check, or else the first write; 0: unknown */
   int64_t free_bytes, total_bytes;
 } sdm_store_status;

@@ -39,7 +39,7 @@ int sdm_backup_check_ended(sdm_fs *fs, const char *dir) {
   if (rc == 1 && (rc = sdm_fs_has(fs, dir, SDM_TOPICS_NAME)) == 0) {
     return sdm_fail(SDM_CORRUPT, "%s is an incomplete backup and cannot be opened; remove it", dir);
   }
-  return rc < 0 ? rc : 0;
+  return rc < 0 ? sdm_fail_within(rc, "cannot look into the directory %s; check its owner and mode: ", dir) : 0;
 }
 
 /* The root of a new volume has lost+found. */

@@ -4,6 +4,8 @@
 
 #include "base/err.h"
 
+static const char *const LIMITS[] = {"retention.ms", "retention.bytes"};
+
 /* Returns the config's description, whose source is SDM_SOURCE_TOPIC only if `set` has it. */
 static sdm_described describe(const sdm_config_set *set, const sdm_config_set *defaults,
                               const char *name) {
@@ -27,7 +29,6 @@ static bool is_new_limit(const sdm_config_set *topic, const sdm_config_set *decl
 
 int sdm_check_retention_applies(const char *name, const sdm_config_set *topic,
                                 const sdm_config_set *defaults, const sdm_settings *given) {
-  static const char *const LIMITS[] = {"retention.ms", "retention.bytes"};
   sdm_config_set declared = {0};
   int32_t partitions = 1;
   int rc = sdm_config_apply(&declared, given, &partitions);
@@ -43,4 +44,11 @@ int sdm_check_retention_applies(const char *name, const sdm_config_set *topic,
                     name, LIMITS[i]);
   }
   return 0;
+}
+
+int sdm_check_new_retention_applies(const char *name, const sdm_config_set *topic,
+                                    const sdm_config_set *defaults, const sdm_settings *given) {
+  sdm_config_set before = *topic;
+  for (size_t i = 0; i < sizeof LIMITS / sizeof *LIMITS; i++) sdm_config_reset(&before, LIMITS[i]);
+  return sdm_check_retention_applies(name, &before, defaults, given);
 }

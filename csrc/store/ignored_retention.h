@@ -11,4 +11,8 @@
 int sdm_check_retention_applies(const char *name, const sdm_config_set *topic,
                                 const sdm_config_set *defaults, const sdm_settings *given);
 
+/* The same for a topic that `given` creates, and whose cleanup.policy may be a default. */
+int sdm_check_new_retention_applies(const char *name, const sdm_config_set *topic,
+                                    const sdm_config_set *defaults, const sdm_settings *given);
+
 #endif

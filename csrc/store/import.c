@@ -84,15 +84,16 @@ static int place_with_those_before(import *m, const sdm_topic_entry *e, int32_t 
   return 0;
 }
 
-/* Imported records are often older than the store's default retention. */
+/* Imported records are often older than what the store's default retention or script keeps. */
 static int place_in_new_topic(import *m) {
   static const sdm_setting NO_RETENTION[] = {
       {"retention.ms", {.type = SDM_VALUE_INT, .integer = -1}},
       {"retention.bytes", {.type = SDM_VALUE_INT, .integer = -1}},
+      {"policy.script", {.type = SDM_VALUE_STRING, .string = ""}},
   };
   sdm_store *s = m->store;
   sdm_topic_entry e;
-  int rc = sdm_topic_entry_make(s, m->topic, &(sdm_settings){NO_RETENTION, 2}, NULL, &e);
+  int rc = sdm_topic_entry_make(s, m->topic, &(sdm_settings){NO_RETENTION, 3}, NULL, &e);
   e.partitions = m->partition + 1;
   if (rc == 0) rc = sdm_topics_add(&s->topics, &e);
   if (rc < 0) return rc;

@@ -7,13 +7,17 @@
 #define RESUMED_NAME "sediment.resumed"
 #define INTERNAL_PREFIX "__sediment_"
 
-int sdm_pause_if_backup(sdm_store *s) {
+int sdm_is_unused_backup(const sdm_store *s) {
   int is_backup = sdm_fs_has(s->env.fs, s->env.root, SDM_ORIGIN_NAME);
   if (is_backup <= 0) return is_backup;
   int is_resumed = sdm_fs_has(s->env.fs, s->env.root, RESUMED_NAME);
-  if (is_resumed < 0) return is_resumed;
-  atomic_store(&s->control->is_paused, !is_resumed);
-  return 0;
+  return is_resumed < 0 ? is_resumed : !is_resumed;
+}
+
+int sdm_pause_if_backup(sdm_store *s) {
+  int rc = sdm_is_unused_backup(s);
+  if (rc == 1) atomic_store(&s->control->is_paused, 1);
+  return rc < 0 ? rc : 0;
 }
 
 /* If the marker is lost or cannot be created, the next incarnation only waits for another append.
@@ -26,7 +30,8 @@ void sdm_cleanup_resume(sdm_store *s) {
   if (sdm_fs_open_in(fs, s->env.root, RESUMED_NAME, flags, &marker) == 0) fs->close(marker);
 }
 
-void sdm_cleanup_resume_after_append(const sdm_topic *t) {
+void sdm_cleanup_resume_after_append(const sdm_topic *t, int rc) {
+  if (rc != 0 && rc != SDM_DISK_FULL) return;
   if (!sdm_cleanup_is_paused(t->store)) return;
   if (sdm_may_be_bookkeeping(t->entry.name, t->config.kind)) return;
   if (strncmp(t->entry.name, INTERNAL_PREFIX, strlen(INTERNAL_PREFIX)) == 0) return;

@@ -8,6 +8,9 @@
 
 #define SDM_ORIGIN_NAME "sediment.origin"
 
+/* Returns 1 if the files show a backup that was never resumed, or else 0 or an error. */
+int sdm_is_unused_backup(const sdm_store *s);
+
 /* Pauses the cleanup of a backup that was never resumed. The first writer of an incarnation calls
 ** it before others can open the store. */
 int sdm_pause_if_backup(sdm_store *s);
@@ -20,8 +23,9 @@ static inline bool sdm_cleanup_is_paused(const sdm_store *s) {
 /* Does nothing unless the cleanup is paused. */
 void sdm_cleanup_resume(sdm_store *s);
 
-/* Resumes the cleanup after a successful append to `t`, unless that is one of the topics in which
-** Sediment records what programs have read. */
-void sdm_cleanup_resume_after_append(const sdm_topic *t);
+/* Resumes the cleanup after an append to `t` that has returned `rc`, unless that is one of the
+** topics in which Sediment records what programs have read. Among failures only a full disk counts,
+** because only the cleanup can end it. */
+void sdm_cleanup_resume_after_append(const sdm_topic *t, int rc);
 
 #endif

@@ -162,6 +162,14 @@ describe("sediment apply", function()
     refused "there is no policy script 'nothing'"
   end)
 
+  it("saves an unlimited retention, so that no later default replaces it", function()
+    write "return { t = {} }"
+    support.succeeded(apply())
+    write "return { t = { retention_ms = -1 } }"
+    says "~ t: retention.ms -1 (default) -> -1\n1 topic changed\n"
+    says "nothing to change\n"
+  end)
+
   it("leaves no store behind where it is refused", function()
     local function refused(part, text)
       write(text)

@@ -169,7 +169,9 @@ describe("sediment copy", function()
   end)
 
   it("keeps what only the source's retention has deleted", function()
-    local topic = store:topic("t", { cleanup_policy = "compact,delete", delete_retention_ms = 0 })
+    local topic = store:topic("t", {
+      cleanup_policy = "compact,delete", retention_ms = "7d", delete_retention_ms = 0,
+    })
     target():topic("t", COMPACTED)
     assert(topic:append("expired", "v", { timestamp = 1000 }) and topic:roll())
     fill(store, "k", 2)

@@ -89,7 +89,7 @@ describe("sediment copy", function()
   end)
 
   it("warns once of records that the target's retention is about to delete, and of no others", function()
-    local topic = store:topic("t", {})
+    local topic = store:topic("t", { retention_ms = "7d" })
     topic:append("new", "v")
     topic:append("without a time", "v", { timestamp = -1 })
     assert.equal("", (select(2, copies "--quiet")))

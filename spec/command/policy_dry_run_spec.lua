@@ -58,6 +58,7 @@ describe("a policy script's dry run", function()
   end)
 
   it("counts for the configs that apply would reset", function()
+    assert(store:set_defaults { retention_ms = "7d" })
     assert(store:policy("closed", CLOSED))
     assert(topic:alter {
       policy_script = "closed", cleanup_policy = "compact,delete", retention_ms = -1,

@@ -21,6 +21,19 @@ describe("sediment produce", function()
     return support.words(topic:records { from = from }), stderr, status
   end
 
+  it("syncs by flush.ms while its input stays open", function()
+    assert(topic:alter { flush_ms = 10 })
+    local command = scripts.sediment_command(directory, "produce", "t", "--store", "store", "-q")
+    local input = assert(io.popen(command, "w"))
+    finally(function() input:close() end)
+    assert(input:write "first line\n" and input:flush())
+    local function durable() return topic:stats().partitions[0].durable_offset end
+    for _ = 1, 3000 do
+      if durable() == 0 then require("sediment.core").sleep_ms(10) end
+    end
+    assert.equal(1, durable())
+  end)
+
   local function fails(expected, ...)
     local _, stderr, status = produce(...)
     assert.matches(expected, stderr, 1, true)

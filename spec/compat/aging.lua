@@ -8,7 +8,8 @@ local STEPS = { 0, 2 * HOUR, 4 * HOUR, DAY + HOUR, 3 * DAY, 5 * DAY, 7 * DAY + H
 local now = 1700000000000
 local store = assert(require("sediment").open(arg[1], {
   background = false, clock = function() return now end,
-  options = { ["remote.storage.url"] = arg[2] },
+  -- Commits are compared with the expiry that the last release had built in.
+  options = { ["remote.storage.url"] = arg[2], ["offsets.retention.minutes"] = 10080 },
 }))
 
 local function each_record(visit)

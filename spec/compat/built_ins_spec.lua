@@ -88,8 +88,12 @@ describe("a topic of an earlier release", function()
   end)
 
   it("gets the new values when they are unset", function()
+    assert(support.open(path):topic("events"):append("k", "v"))
+    local output, warnings = scripts.sediment(path, "topics", "events", "--store", path,
+      "--unset", "retention.ms", "--unset", "max.compaction.lag.ms")
+    assert.equal("", warnings)
+    assert.matches("retention.ms 604800000 -> the default", output, 1, true)
     local store = support.open(path)
-    assert(store:topic("events"):alter({}, { "retention.ms", "max.compaction.lag.ms" }))
     assert.same({ -1, 7 * DAY }, { retention(store, "events"), lag(store, "events") })
   end)
 end)

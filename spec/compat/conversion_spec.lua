@@ -93,7 +93,7 @@ for _, archive in ipairs(disk.list "spec/compat/data") do
       for _, name in ipairs(stores_in(directory)) do check_opens(directory, name) end
     end)
 
-    if archive:match "^%l+%-(%d+)" == tostring(core.format_version) then return end
+    if archive:match "%-(%d+)" == tostring(core.format_version) then return end
 
     it("loses each record and tombstone when it would have without the conversion", function()
       local old = releases.build(releases.COMMITS["0.9.0"])

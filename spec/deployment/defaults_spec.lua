@@ -16,8 +16,9 @@ describe("saved defaults", function()
 
   it("hold for a process that gives none", function()
     assert.equal("0", box:lua(MAINTAIN_LATER))
+    box:lua "open { defaults = { retention_ms = '7d' } }:topic 't'"
     store:close()
-    assert.equal("0", box:lua(MAINTAIN_LATER))
+    assert.equal("1", box:lua(MAINTAIN_LATER))
   end)
 
   it("merge key by key, and reach open handles", function()
@@ -36,8 +37,7 @@ describe("saved defaults", function()
     assert.same({ ["retention.ms"] = -1 }, store:defaults())
     assert.is_true(store:unset_defaults { "retention_ms", "segment.ms" })
     assert.same({}, store:defaults())
-    assert.matches("^sediment%-topics 1\n", disk.read(box.path .. "/sediment.topics"))
-    assert.equal("1", box:lua(MAINTAIN_LATER))
+    assert.is_nil(disk.read(box.path .. "/sediment.topics"):find "default ")
   end)
 
   it("are not changed by a read-only open", function()

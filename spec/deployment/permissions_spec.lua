@@ -51,7 +51,8 @@ describe("permissions", function()
 
   as_root("let a member retire another's segment without emptying its time index", function()
     box:sh "install -d -g 61000 -m 770 store"
-    box:lua("t = open():topic('t', {}) t:append('k', 'v', { timestamp = 1 }) t:roll()")
+    box:lua("t = open():topic('t', { retention_ms = '7d' }) "
+      .. "t:append('k', 'v', { timestamp = 1 }) t:roll()")
     assert.equal("", box:lua("assert(open():topic 't':retain())", sandbox.user(61001, 61000)))
     assert.equal("12 1700000000", box:sh "stat -c '%s %Y' store/t-0/*.timeindex.deleted")
   end)

@@ -430,6 +430,7 @@ describe("a mirror", function()
     end)
 
     it("records that the target will delete at once", function()
+      assert(edge.store:topic("t", { retention_ms = "7d", cleanup_policy = "delete" }))
       put(edge, "d=1", { timestamp = support.now - 8 * DAY })
       assert.matches("older than the target's retention.ms", send(edge, hub))
     end)

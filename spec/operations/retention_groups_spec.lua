@@ -74,7 +74,7 @@ describe("retention.groups", function()
   end)
 
   it("explain and maintain say what retention.bytes takes", function()
-    begin { retention_bytes = 2000 }
+    begin { retention_bytes = 2000, retention_ms = "7d" }
     fill(3)
     commit("a", 30)
     assert.same({ "delete 0-10 retention_size b", "delete 10-30 retention_groups b" }, runs())
@@ -121,7 +121,7 @@ describe("retention.groups", function()
     local target = support.path()
     support.succeeded(scripts.sediment(".", "copy", path, "t", target))
     local config = support.open(target):topic("t"):config()
-    assert.same({ "", 7 * DAY }, { config["retention.groups"], config["retention.ms"] })
+    assert.same({ "", -1 }, { config["retention.groups"], config["retention.ms"] })
   end)
 
   it("waits for a mirror", function()

@@ -23,6 +23,7 @@ describe("a queue", function()
   end
 
   it("keeps unfinished records beyond the retention, and lets it delete the others", function()
+    assert(topic:alter { retention_ms = "7d" })
     add "done retried"
     add("delayed", { delay = 50 * DAY })
     local queue = open()
@@ -136,6 +137,7 @@ describe("a queue", function()
   end)
 
   it("says that retention has deleted records before it existed", function()
+    assert(topic:alter { retention_ms = "7d" })
     add("a", { delay = 30 * DAY })
     maintain(8)
     open()

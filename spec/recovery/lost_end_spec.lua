@@ -44,6 +44,14 @@ describe("a partition that was shut down cleanly", function()
     ["ends between batches"] = { kept = 5, cause = function() truncate(4, 0.5) end },
     ["is empty"] = { kept = 4, cause = function() truncate(4, 0) end },
     ["has only its indexes"] = { kept = 4, cause = function() assert(os.remove(file(4))) end },
+    ["ends in zeros"] = {
+      kept = 5,
+      cause = function()
+        local bytes = disk.read(file(4))
+        disk.write(file(4), bytes:sub(1, #bytes / 2) .. ("\0"):rep(#bytes / 2))
+        os.remove(path .. "/t-0/sediment.control") -- A copy gets that file later.
+      end,
+    },
     ["is missing"] = { kept = 4, cause = function() remove(4) end },
     ["is missing with all others"] = {
       kept = 0,
@@ -82,6 +90,25 @@ describe("a partition that was shut down cleanly", function()
         assert.same({}, store:verify().problems)
       end)
     end
+  end
+
+  for name, cause in pairs {
+    ["within its last segment"] = function() truncate(4, 0.5) end,
+    ["before its first file"] = function() assert(os.execute("rm '" .. path .. "/t-0/'*")) end,
+  } do
+    it("is corrupt if a copy without its state file has stopped " .. name, function()
+      create(true)
+      assert(os.remove(path .. "/t-0/sediment.state"))
+      cause()
+      for _ = 1, 2 do
+        local store = support.open(path)
+        assert.equal("corrupt", select(3, store:topic "t"))
+        assert(store:close())
+        assert.is_false(support.open(path, { readonly = true }):verify().ok)
+      end
+      disk.write(marker(), "")
+      assert.equal(6, support.open(path):topic("t"):append("k", "v"))
+    end)
   end
 
   it("opens again once its segment is back", function()

@@ -64,6 +64,11 @@ describe("an old backup", function()
     assert.same({ "new1", "new2", "old" }, store:groups())
   end)
 
+  it("is named by explain as the reason why nothing is deleted", function()
+    local store = support.open(path, { readonly = true })
+    assert.matches("is a backup", store:topic("visits"):explain().maintenance.warning)
+  end)
+
   local appends = {
     ["an append"] = function(store) return store:topic("other"):append("k", "v") end,
     ["a batch"] = function(store) return store:topic("other"):append_batch { { value = "v" } } end,
@@ -98,7 +103,8 @@ describe("an old backup", function()
 
   it("keeps its records in a topic that an import creates", function()
     local store = support.open()
-    assert(store:set_defaults { retention_ms = "1d", retention_bytes = 1 })
+    assert(store:policy("all", 'return { segment = function() return "delete" end }'))
+    assert(store:set_defaults { retention_ms = "1d", retention_bytes = 1, policy_script = "all" })
     assert(store:import("restored", path .. "/visits-0"))
     assert(store:topic("restored"):roll() and store:maintain())
     assert.equal("u1=v", support.words(store:topic("restored"):records()))

@@ -34,6 +34,13 @@ describe("a topic without configs", function()
     assert.equal("", support.words(topic:records()))
   end)
 
+  it("is not created with a retention that a default cleanup.policy would ignore", function()
+    local store = support.open(nil, { defaults = { cleanup_policy = "compact" } })
+    assert.equal("policy", select(3, store:topic("t", { retention_ms = "30d" })))
+    assert.same({}, store:topics())
+    assert(store:topic("t", { retention_ms = "30d", cleanup_policy = "delete" }))
+  end)
+
   it("is synced after a second, as are commits, and then no more", function()
     local topic, store = support.topic()
     assert(topic:append("a", "1"))

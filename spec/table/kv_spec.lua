@@ -212,6 +212,15 @@ describe("another table", function()
     assert.matches("retention can delete live keys of the table t", lines[1])
   end)
 
+  it("is the only kind that opens a log of events, unless that keeps every version", function()
+    local topic, store = support.topic {}
+    local _, message, code = store:kv "t"
+    assert.matches('is not compacted.*"compact"', message)
+    assert.same({ "policy", "none" }, { code, topic:config().kind })
+    assert(store:table "t")
+    assert(topic:alter { retention_ms = -1 } and store:kv "t")
+  end)
+
   it("warns about a rare write among many, and about a script that deletes", function()
     local topic, store = support.topic { cleanup_policy = "compact", retention_ms = "7d" }
     for _, options in ipairs { false, { ttl = "8d" } } do

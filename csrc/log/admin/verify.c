@@ -15,6 +15,7 @@
 #include "log/read/reader.h"
 #include "log/remote_segments.h"
 #include "log/stage.h"
+#include "log/open/lost_end.h"
 #include "log/state.h"
 #include "log/write/producer_snapshot.h"
 #include "segment/remote_segment.h"
@@ -360,12 +361,20 @@ static int check_end_told(verification *x) {
   return rc;
 }
 
+static int check_end_without_state(verification *x) {
+  sdm_state_file inferred = x->state;
+  int rc = sdm_lost_end_infer_state(x->log, &inferred);
+  if (rc == 0) rc = sdm_lost_end_check(x->log, &inferred);
+  return rc == SDM_CORRUPT ? sdm_report_problem(x->v, x->log->dir, -1, inferred.end, rc, SDM_HARM_DATA) : rc;
+}
+
 static int check_bounds(verification *x) {
   sdm_end end;
   int64_t start = -1;
   int rc = read_start(x, &start);
   if (rc == 0) rc = sdm_log_read_end(x->log, &end, NULL);
-  if (rc < 0 || x->log->control || x->state.sequence == 0 || x->state.damaged) return rc;
+  if (rc < 0 || x->log->control || x->state.damaged) return rc;
+  if (x->state.sequence == 0) return x->log->bare_store ? check_end_without_state(x) : 0;
   return start > end.sealed_end ? starts_behind(x, start, &end) : check_end_told(x);
 }
 

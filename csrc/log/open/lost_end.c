@@ -2,6 +2,7 @@
 
 #include <stdio.h>
 
+#include "base/bytes.h"
 #include "log/offsets.h"
 #include "log/open/tail.h"
 #include "log/remote_segments.h"
@@ -39,6 +40,16 @@ static int find_last_segment(sdm_fs *fs, const char *dir, int64_t *base) {
   return rc;
 }
 
+/* Returns 1 if zeros follow the last valid batch, as in a copy whose file was allocated first. */
+static int ends_in_zeros(sdm_segment *s, int64_t position) {
+  uint8_t header[SDM_BATCH_HEADER];
+  size_t got = 0;
+  sdm_file *file;
+  int rc = sdm_segment_file(s, SDM_FILE_LOG, &file);
+  if (rc == 0) rc = s->fs->read(file, header, sizeof header, position, &got);
+  return rc < 0 ? rc : sdm_is_zeroed(header, got);
+}
+
 /* Returns 1 if the segment ends before the clean end. Offsets decide that, not the size, because a
 ** broker or a redone journal may have put the same records into other files. A file of the recorded
 ** size with corrupt batches has lost nothing: recovery retains those, and readers report them. */
@@ -55,9 +66,10 @@ static int ends_early(sdm_segment *s, const sdm_state_file *state) {
     } while (rc > 0);
   }
   bool is_short = walk.next_offset < state->end;
+  int64_t valid_bytes = walk.position;
   sdm_walk_close(&walk);
-  if (rc < 0) return rc;
-  return is_short && !(has_corruption && s->size == state->position);
+  if (rc < 0 || !is_short) return rc;
+  return has_corruption && s->size == state->position ? ends_in_zeros(s, valid_bytes) : 1;
 }
 
 /* Returns 1 if the files end before the clean end. */
@@ -79,6 +91,18 @@ static int lacks_end(sdm_fs *fs, const char *dir, const sdm_state_file *state) {
   }
   sdm_segment_unref(last);
   return rc;
+}
+
+int sdm_lost_end_infer_state(sdm_log *l, sdm_state_file *state) {
+  if (state->sequence > 0 || state->damaged) return 0;
+  sdm_state_file inferred = *state;
+  inferred.clean = true;
+  inferred.position = -1;
+  /* The checkpoint is only a hint, so one that cannot be read must not stop the open. */
+  if (sdm_offsets_of_log(l, SDM_RECOVERY_CHECKPOINT, &inferred.end) < 0) return 0;
+  int rc = inferred.end > 0 ? lacks_end(l->fs, l->dir, &inferred) : 0;
+  if (rc == 1) *state = inferred;
+  return rc < 0 ? rc : 0;
 }
 
 int sdm_lost_end_report(sdm_fs *fs, const char *dir, const sdm_state_file *state) {
@@ -108,6 +132,10 @@ int sdm_lost_end_check(sdm_log *l, const sdm_state_file *state) {
   bool is_deleted = log_start >= state->end || state->log_start >= state->end;
   if (is_deleted || uploaded_end >= state->end) return 0;
   return sdm_lost_end_report(l->fs, l->dir, state);
+}
+
+bool sdm_lost_end_is_accepted(sdm_log *l, const sdm_state_file *state) {
+  return sdm_fs_has(l->fs, l->dir, marker_for(state).name) == 1;
 }
 
 void sdm_lost_end_remove_marker(sdm_log *l, const sdm_state_file *state) {

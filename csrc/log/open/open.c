@@ -97,6 +97,7 @@ static int check_end_without_page(sdm_log *l) {
   int rc = sdm_fs_has(l->fs, l->dir, SDM_CONTROL_NAME);
   if (rc != 0) return rc < 0 ? rc : 0;
   rc = sdm_log_state_read(l->fs, l->dir, &state);
+  if (rc == 0) rc = sdm_lost_end_infer_state(l, &state);
   if (rc == 0) rc = sdm_lost_end_check(l, &state);
   if (rc == 0) return 0;
   sdm_failure why = {0};
@@ -131,6 +132,7 @@ static int open_readonly(sdm_log *l) {
   if (rc != SDM_NOT_FOUND) return rc;
   sdm_failure_note(&why, rc);
   rc = sdm_log_state_read(l->fs, l->dir, &state);
+  if (rc == 0) rc = sdm_lost_end_infer_state(l, &state);
   if (rc == 0) rc = sdm_lost_end_check(l, &state);
   return rc == SDM_CORRUPT ? rc : sdm_failure_tell(&why);
 }

@@ -297,7 +297,7 @@ static void count_missing(recovery *r) {
 /* After an orderly close the state file tells how long it was, and all of that was whole. */
 static int64_t known_of_last(const recovery *r, const sdm_segment *s) {
   bool told = !r->same_boot && r->state.clean && !r->broker && r->state.end >= s->base_offset && s->size >= r->state.position;
-  return told ? r->state.position : 0;
+  return told && !sdm_lost_end_is_accepted(r->log, &r->state) ? r->state.position : 0;
 }
 
 /* The last bytes that were written are damaged. They stay, for readers to tell of, and the log goes on behind them. */
@@ -552,6 +552,7 @@ static int go_on(recovery *r) {
 int sdm_recover(sdm_log *l, const sdm_log_config *cfg, int64_t now) {
   recovery r = {.log = l, .cfg = cfg, .now = now};
   int rc = read_before(&r);
+  if (rc == 0) rc = sdm_lost_end_infer_state(l, &r.state);
   if (rc == 0) rc = check_end(&r);
   if (rc == 0) rc = recover_segments(&r);
   if (rc == 0) rc = save_stage(&r);

@@ -249,9 +249,9 @@ static bool has_replaced_log(const sdm_commit *c) {
   return false;
 }
 
-static void resume_cleanup(const sdm_transaction *tx) {
+static void resume_cleanup(const sdm_transaction *tx, int rc) {
   for (size_t i = 0; i < topic_count(tx); i++) {
-    if (topic_at(tx, i)->count > 0) sdm_cleanup_resume_after_append(topic_at(tx, i)->topic);
+    if (topic_at(tx, i)->count > 0) sdm_cleanup_resume_after_append(topic_at(tx, i)->topic, rc);
   }
 }
 
@@ -269,7 +269,8 @@ int sdm_transaction_commit(sdm_transaction *tx, int64_t now) {
     rc = tries < MOST_TRIES ? check_unlocked(tx, now) : SDM_COMMIT_LOCKED;
     if (has_replaced_log(c)) rc = SDM_COMMIT_LOCKED;
   }
-  if (rc == SDM_COMMIT_DONE) resume_cleanup(tx);
+  static_assert(SDM_COMMIT_DONE == 0);
+  resume_cleanup(tx, rc);
   return rc == SDM_BUSY && has_replaced_log(c) ? SDM_COMMIT_LOCKED : rc;
 }
 

@@ -298,9 +298,13 @@ function reasons.describe(run, forecast, context)
 end
 
 --- Explains why nothing will happen on time, if that is so.
----@param status { maintained: boolean, maintained_ms: integer? }
+---@param status { maintained: boolean, maintained_ms: integer?, is_paused: boolean? }
 ---@return string?
 function reasons.maintenance(status)
+  if status.is_paused then
+    return "This store is a backup. Nothing is removed until a program appends to it or you run "
+      .. "`sediment maintain`."
+  end
   if status.maintained then return nil end
   local since = status.maintained_ms
   return (

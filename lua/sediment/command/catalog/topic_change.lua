@@ -1,5 +1,7 @@
 -- sediment topics --create, --set, --unset and --partitions: `apply` for one topic.
 local arguments = require "sediment.command.options.arguments"
+local check = require "sediment.base.check"
+local core = require "sediment.core"
 local errors = require "sediment.base.errors"
 local impact = require "sediment.command.terminal.impact"
 local json = require "sediment.command.terminal.json"
@@ -33,13 +35,27 @@ function change.is_requested(given)
   return given.create or given.set or given.unset[1] or given.partitions or given.replication
 end
 
+--- Whether the topic has the value itself, as its own or as one that it has inherited.
+---@param store sediment.store
+---@param name string
+---@param described { value: any, source: string }
+---@return boolean
+local function is_saved_with_topic(store, name, described)
+  if described.source ~= "store" or not check.is_local(store) then
+    return described.source == "topic"
+  end
+  local general = core.general_defaults(store)[name]
+  if general == nil then general = must(store:defaults())[name] end
+  return described.value ~= general
+end
+
 --- Unlike `apply`, this saves a value that equals the default, so that it outlasts a new default.
 ---@param step table
----@param topic sediment.topic
+---@param store sediment.store
 ---@param definition table
 ---@param unset string[]
-local function complete(step, topic, definition, unset)
-  local described = must(topic:describe())
+local function complete(step, store, definition, unset)
+  local described = must(must(store:topic(step.name)):describe())
   step.kind = "alter"
   for name, value in pairs(definition.config) do
     step.set[name] = value
@@ -47,10 +63,9 @@ local function complete(step, topic, definition, unset)
   for _, name in ipairs(unset) do
     name = name:gsub("_", ".")
     local old = described[name]
-    if not old or old.source == "topic" or step.set[name] ~= nil then
-      table.insert(step.reset, name)
-    end
-    if old and old.source == "topic" then
+    local is_saved = old and is_saved_with_topic(store, name, old)
+    if not old or is_saved or step.set[name] ~= nil then table.insert(step.reset, name) end
+    if is_saved then
       table.insert(
         step.lines,
         ("~ %s: %s %s -> the default"):format(step.name, name, text.value(old.value))
@@ -73,7 +88,7 @@ local function perform(store, given, definition)
   if not steps then return nil, problem, problem_code end
   local changes = {}
   for _, step in ipairs(steps) do
-    if topic and step.set then complete(step, topic, definition, given.unset) end
+    if topic and step.set then complete(step, store, definition, given.unset) end
     local warnings = impact.step(store, step)
     local done, why = plan.perform(store, step)
     if not done then return nil, why end

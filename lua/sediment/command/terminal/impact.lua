@@ -224,6 +224,14 @@ local DECIDES = { ["cleanup.policy"] = true, ["policy.script"] = true, ["retenti
 for _, bound in ipairs(BOUNDS) do DECIDES[bound[2]] = bound[1] end
 
 ---@param store sediment.store
+---@param name string
+---@return boolean
+local function resets_to_no_limit(store, name)
+  if name ~= "retention.ms" or not check.is_local(store) then return false end
+  return ((store:defaults() or {})[name] or -1) == -1
+end
+
+---@param store sediment.store
 ---@param step { name: string, old: table?, set: sediment.config_values, reset: string[] }
 ---@return string[]
 local function of_alteration(store, step)
@@ -237,7 +245,8 @@ local function of_alteration(store, step)
   for _, name in ipairs(is_empty and {} or step.reset) do
     if name == "remote.storage.enable" then new[name] = false end
     local policy = DECIDES[name]
-    if policy == true or type(policy) == "string" and has(new, policy) then
+    local decides = policy == true or type(policy) == "string" and has(new, policy)
+    if decides and not resets_to_no_limit(store, name) then
       list[#list + 1] = ("resetting %s may delete records that '%s' retains"):format(
         name, text.value(old[name]))
     end
