@@ -48,7 +48,7 @@ for ending in closed killed; do
 done
 generate "journal-$version" write_journal killed
 for name in tiered windows queue expiries holds reminders edited views modules amounts summary \
-    mirrored; do
+    mirrored backups; do
     generate "$name-$version" "write_$name" closed
 done
 generate "rejected-$version" write_failed_edit closed
