@@ -12,7 +12,7 @@ describe("overdue retention", function()
   local directory, store, topic
   before_each(function()
     directory, store = commands.begin()
-    topic = commands.fill(3) -- By the system's clock, these are years old.
+    topic = commands.fill(3, { retention_ms = "7d" }) -- By the system's clock, these are years old.
     assert(topic:roll())
   end)
   after_each(support.cleanup)

@@ -271,6 +271,16 @@ describe("sediment trim", function()
       assert.not_matches("job", trim "t --before 2")
     end)
 
+    it("prints no command for one that was behind, which a seek could move back", function()
+      local topic = fill {}
+      run("counter", counter "counts")
+      run("plain", "topics = { 't' }, on_record = function() end")
+      assert(topic:append("k", "v"))
+      local output = trim "t --before latest"
+      assert.equal(2, select(2, output:gsub("it is a job", "")))
+      assert.not_matches("seek", output)
+    end)
+
     it("names one that has only windows", function()
       fill {}
       run("minutes", "topics = { 't' }, windows = { w = { size_ms = 60000, "

@@ -9,9 +9,19 @@ local function line(...)
   return (table.concat(fields, " "):gsub("[^ -~]", function(c) return "\\" .. c:byte() end))
 end
 
+-- The conversion saves the former built-in values, which the releases that had them did not list.
+local FORMER = { ["retention.ms"] = 604800000, ["max.compaction.lag.ms"] = 2 ^ 63 }
+
+local function is_built_in(config, entry)
+  if entry.source == "default" then return true end
+  return entry.source == "store" and FORMER[config] ~= nil and entry.value + 0.0 == FORMER[config]
+end
+
 local function dump_topic(add, name, topic)
   for config, entry in pairs(topic:describe()) do
-    if entry.source ~= "default" then add("config", name, config, entry.value, entry.source) end
+    if not is_built_in(config, entry) then
+      add("config", name, config, entry.value, entry.source)
+    end
   end
   for p = 0, topic:partitions() - 1 do
     add("partition", name, p, topic:earliest(p), topic:stats().partitions[p].purge_floor)

@@ -1,6 +1,6 @@
 -- Stores of every released format version open with all of their contents.
 local disk = require "disk"
-local dump_all = require "compat.dump"
+local dump = require "compat.dump"
 local support = require "support"
 
 local DATA = "spec/compat/data/"
@@ -28,17 +28,6 @@ local function unpack_fixture(archive, boot_id)
   for _, name in ipairs(disk.list(path)) do set_boot_id(path .. "/" .. name, boot_id) end
   for line in io.lines(directory .. "contents") do contents[#contents + 1] = line end
   return path, contents
-end
-
--- The conversion saves the former built-in values, which the fixtures did not list.
-local function dump(store)
-  local lines = {}
-  for _, line in ipairs(dump_all(store)) do
-    local is_former = line:find " retention.ms 604800000 store$"
-      or line:find " max.compaction.lag.ms 9.2233720368547758e%+18 store$"
-    if not is_former then lines[#lines + 1] = line end
-  end
-  return lines
 end
 
 local function describe_fixture(archive, boot)
