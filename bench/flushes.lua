@@ -111,5 +111,6 @@ end
 print(("%-12s %16s %12s %7s"):format("milliseconds", "flush.ms=forever", "flush.ms=1s", "ratio"))
 for _, column in ipairs(COLUMNS) do
   local without, with = median("forever", column), median("1s", column)
-  print(("%-12s %16.3f %12.3f %7.2f"):format(column, without, with, with / without))
+  local row = ("%-12s %16.3f %12.3f %7.2f"):format(column, without, with, with / without)
+  print((row:gsub("nan", "  -"))) -- Without flush.ms, no record becomes durable.
 end
