@@ -3,7 +3,6 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <libgen.h>
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
@@ -270,10 +269,14 @@ static int unlink_path(sdm_fs *fs, const char *path, int flags) {
 /* A directory outside a store has no permissions to inherit, and the umask may be 0, as in nginx.
 ** A setgid parent shows that its group is meant to share what is created in it. */
 static mode_t private_mode(const char *path) {
-  char copy[PATH_MAX];
+  /* In C23, musl 1.2.3 cannot include libgen.h, which has dirname, beside string.h. */
+  size_t length = strlen(path);
+  while (length > 0 && path[length - 1] == '/') length--;
+  while (length > 0 && path[length - 1] != '/') length--;
+  char directory[PATH_MAX];
   struct stat parent;
-  snprintf(copy, sizeof copy, "%s", path);
-  bool is_shared = stat(dirname(copy), &parent) == 0 && (parent.st_mode & S_ISGID);
+  snprintf(directory, sizeof directory, "%.*s.", (int)length, path);
+  bool is_shared = stat(directory, &parent) == 0 && (parent.st_mode & S_ISGID);
   return is_shared ? 0770 : 0750;
 }
 

@@ -48,7 +48,8 @@ function App:open()
   self.store, self.replica = store, assert(sediment.open(self.replica_path, options))
   self.users, self.sessions = assert(store:kv "users"), assert(store:kv "sessions")
   self.dict = assert(Dict.new(store, "limits"))
-  self.visits, self.mail = assert(store:topic("visits", {})), assert(store:topic("mail", {}))
+  self.visits = assert(store:topic("visits", { retention_ms = "7d" }))
+  self.mail = assert(store:topic("mail", { retention_ms = "7d" }))
   self.queue = assert(store:queue("mail", { group = "senders" }))
   self.workers = { assert(store:job(counting_job())), assert(store:job(checkpointed_job())) }
   for _, name in ipairs(MIRRORED) do
