@@ -24,7 +24,7 @@ end
 ---@param share number
 local function percentile(values, share)
   table.sort(values)
-  return values[math.ceil(#values * share)] or 0 / 0
+  return values[math.ceil(#values * share)] or (0 / 0)
 end
 
 -- Each probe starts some background work, and returns a function that says whether it is done.

@@ -140,7 +140,7 @@ describe("a program's defaults", function()
     assert(open():topic("other", {}))
     local store = open { retention_ms = HOUR }
     assert(store:topic("mine", {}))
-    assert.matches("3600000 in the topics that its program opens, otherwise -1",
+    assert.matches("3600000 in the topics that its program opens, otherwise %-1",
       (scripts.sediment(".", "defaults", "--store", path):gsub(",(%d)", "%1")))
     for _, ms in ipairs { DAY, 60000 } do
       scripts.sediment(".", "defaults", "--set", "retention.ms=" .. ms, "--store", path)
@@ -148,7 +148,7 @@ describe("a program's defaults", function()
       assert.same({ ms, ms }, { config("mine", "retention.ms"), config("other", "retention.ms") })
     end
     assert(open({ retention_ms = 1 }):topic "mine" and store:unset_defaults { "retention.ms" })
-    assert.equal(7 * DAY, store:topic("mine"):config()["retention.ms"])
+    assert.equal(-1, store:topic("mine"):config()["retention.ms"])
     assert.matches("^sediment%-topics 1\n", disk.read(path .. "/sediment.topics"))
   end)
 

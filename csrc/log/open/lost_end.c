@@ -47,7 +47,7 @@ static int ends_in_zeros(sdm_segment *s, int64_t position) {
   sdm_file *file;
   int rc = sdm_segment_file(s, SDM_FILE_LOG, &file);
   if (rc == 0) rc = s->fs->read(file, header, sizeof header, position, &got);
-  return rc < 0 ? rc : sdm_is_zeroed(header, got);
+  return rc < 0 ? rc : got > 0 && sdm_is_zeroed(header, got);
 }
 
 /* Returns 1 if the segment ends before the clean end. Offsets decide that, not the size, because a
