@@ -46,11 +46,18 @@ describe("a destructive command", function()
     assert.matches("deleted policy script 'unused'", stderr("policy", "unused", "--delete"))
   end)
 
+  it("reports a retention that is reset to the store's default", function()
+    commands.fill(30, { retention_ms = -1 })
+    assert(store:set_defaults { retention_ms = "7d" })
+    commands.write "return { t = {} }"
+    assert.matches("resetting retention.ms", stderr("apply", "s.lua", "--reset"))
+  end)
+
   local COMPACT = { cleanup_policy = "compact" }
   for _, case in ipairs {
     { {}, "", "topic 't' %(30 records", "--delete" },
     { { retention_ms = -1 }, "t = { retention_ms = '1d' }", "retention.ms.*30 records now" },
-    { { retention_ms = -1 }, "t = {}", "retention.ms", "--reset" },
+    { { retention_ms = -1 }, "t = {}", "^$", "--reset" },
     { {}, "t = { retention_bytes = 10 }", "retention.bytes" },
     { {}, "t = { cleanup_policy = 'compact' }", "all but the latest record" },
     {

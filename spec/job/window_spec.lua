@@ -207,7 +207,7 @@ describe("a window", function()
   end)
 
   it("warns once about output that retention would delete at once", function()
-    assert(out:alter { retention_ms = "7d" })
+    assert(store:set_defaults { retention_ms = "7d" })
     local function on_close(key, value, start)
       assert(out:append(key, value, { timestamp = start, headers = start > 200 and {} or nil }))
     end
