@@ -214,7 +214,9 @@ describe("the target of a copy or a mirror", function()
       ["reject.*before.max.ms=1h"] = { { message_timestamp_before_max_ms = HOUR } },
       ["reject.*after.max.ms"] = { {}, { message_timestamp_after_max_ms = 1 } },
       ["reject.*max.message.bytes=1000"] = { {}, { max_message_bytes = 1000 } },
-      ["will delete.*retention.ms=7d"] = { { cleanup_policy = "compact" }, { retention_ms = "7d" } },
+      ["will delete.*retention.ms=7d"] = {
+        { cleanup_policy = "compact" }, { retention_ms = "7d" },
+      },
       ["will delete.*cleanup.policy=compact"] = { {}, { cleanup_policy = "compact" } },
       ["does not delete them"] = { { key_expiry = true }, { key_expiry = false } },
     } do

@@ -18,8 +18,8 @@ local function count(total) return (total or 0) + 1 end
 local function counting_job()
   local totals, window
   return {
-    group = "counter", topics = { "visits", minutes = { retention_ms = "7d" } }, from = { "visits" },
-    exactly_once = true, checkpoint = false,
+    group = "counter", topics = { "visits", minutes = { retention_ms = "7d" } },
+    from = { "visits" }, exactly_once = true, checkpoint = false,
     init = function(_, store)
       local minutes = assert(store:topic "minutes")
       totals = assert(store:kv "totals")
