@@ -49,6 +49,9 @@ typedef struct sdm_log_config {
 
 enum { SDM_LOCAL_AS_TOTAL = -2 };
 
+/* Programs write a huge number for no limit, such as math.maxinteger. table/rules/retention.lua has the same rule. */
+static inline bool sdm_is_retention_limit(int64_t value) { return value >= 0 && value < INT64_C(1) << 53; }
+
 /* The configs with the limits at which an uploaded segment leaves the local disk in place of the retention limits. */
 static inline sdm_log_config sdm_local_retention(const sdm_log_config *c) {
   sdm_log_config local = *c;

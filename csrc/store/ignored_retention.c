@@ -17,13 +17,10 @@ static sdm_described describe(const sdm_config_set *set, const sdm_config_set *d
   return config;
 }
 
-/* Programs write a huge number for no limit, such as math.maxinteger. */
-static bool is_limit(int64_t value) { return value >= 0 && value < INT64_C(1) << 53; }
-
 static bool is_new_limit(const sdm_config_set *topic, const sdm_config_set *declared,
                          const char *name) {
   sdm_described old = describe(topic, NULL, name), new = describe(declared, NULL, name);
-  if (new.source != SDM_SOURCE_TOPIC || !is_limit(new.value.integer)) return false;
+  if (new.source != SDM_SOURCE_TOPIC || !sdm_is_retention_limit(new.value.integer)) return false;
   return old.source != SDM_SOURCE_TOPIC || old.value.integer != new.value.integer;
 }
 

@@ -1,11 +1,8 @@
 #include "store/pause.h"
 
-#include <string.h>
-
 #include "catalog/bookkeeping.h"
 
 #define RESUMED_NAME "sediment.resumed"
-#define INTERNAL_PREFIX "__sediment_"
 
 int sdm_is_unused_backup(const sdm_store *s) {
   int is_backup = sdm_fs_has(s->env.fs, s->env.root, SDM_ORIGIN_NAME);
@@ -34,6 +31,6 @@ void sdm_cleanup_resume_after_append(const sdm_topic *t, int rc) {
   if (rc != 0 && rc != SDM_DISK_FULL) return;
   if (!sdm_cleanup_is_paused(t->store)) return;
   if (sdm_may_be_bookkeeping(t->entry.name, t->config.kind)) return;
-  if (strncmp(t->entry.name, INTERNAL_PREFIX, strlen(INTERNAL_PREFIX)) == 0) return;
+  if (sdm_topic_name_is_reserved(t->entry.name)) return;
   sdm_cleanup_resume(t->store);
 }

@@ -90,15 +90,19 @@ static int take_over(sdm_log *l, const sdm_log_config *cfg, int64_t now) {
   return rc;
 }
 
+static int check_saved_end(sdm_log *l) {
+  sdm_state_file state;
+  int rc = sdm_log_state_read(l->fs, l->dir, &state);
+  if (rc == 0) rc = sdm_lost_end_infer_state(l, &state);
+  return rc == 0 ? sdm_lost_end_check(l, &state) : rc;
+}
+
 /* Recovery makes this check too, but a corrupt backup should not even gain a control page. Without
 ** the page there is no lock, so a failure counts only if no other process has created it since. */
 static int check_end_without_page(sdm_log *l) {
-  sdm_state_file state;
   int rc = sdm_fs_has(l->fs, l->dir, SDM_CONTROL_NAME);
   if (rc != 0) return rc < 0 ? rc : 0;
-  rc = sdm_log_state_read(l->fs, l->dir, &state);
-  if (rc == 0) rc = sdm_lost_end_infer_state(l, &state);
-  if (rc == 0) rc = sdm_lost_end_check(l, &state);
+  rc = check_saved_end(l);
   if (rc == 0) return 0;
   sdm_failure why = {0};
   sdm_failure_note(&why, rc);
@@ -124,16 +128,13 @@ static int open_writable(sdm_log *l, const sdm_log_config *cfg, int64_t now) {
   return !cfg->remote_enable && sdm_log_list_active(l) == 1 ? 0 : sdm_log_sync(l);
 }
 
-/* Without any segment, only the state file shows that the directory had records. */
+/* Without any segment, only the saved end shows that the directory had records. */
 static int open_readonly(sdm_log *l) {
-  sdm_state_file state;
   sdm_failure why = {0};
   int rc = sdm_bare_open(l);
   if (rc != SDM_NOT_FOUND) return rc;
   sdm_failure_note(&why, rc);
-  rc = sdm_log_state_read(l->fs, l->dir, &state);
-  if (rc == 0) rc = sdm_lost_end_infer_state(l, &state);
-  if (rc == 0) rc = sdm_lost_end_check(l, &state);
+  rc = check_saved_end(l);
   return rc == SDM_CORRUPT ? rc : sdm_failure_tell(&why);
 }
 
