@@ -167,6 +167,19 @@ describe("sediment trim", function()
     assert.same({ 1 }, starts(inherited))
   end)
 
+  it("needs --force for a table without a kind, unless that has a retention", function()
+    local filled = fill({}, "filled")
+    support.succeeded(sediment "put filled k v")
+    assert(store:kv("former"):put("k", "v"))
+    local former = assert(store:topic("former", { cleanup_policy = "delete" }))
+    for name, topic in pairs { filled = filled, former = former } do
+      assert.equal("none", topic:config().kind)
+      rejects(topic, 1, "holds a table", name .. " --before 1")
+      assert(topic:alter { retention_bytes = "1GB" })
+      trim(name .. " --before 1")
+    end
+  end)
+
   it("needs --force for compact,delete, and then updates the shared table", function()
     local topic = fill { cleanup_policy = "compact,delete" }
     local rows = assert(store:table("t", { shared = true }))

@@ -3,7 +3,9 @@ local check = require "sediment.base.check"
 local core = require "sediment.core"
 local cuts = require "sediment.admin.trim.cuts"
 local errors = require "sediment.base.errors"
+local existing_map = require "sediment.table.shared.existing_map"
 local layout = require "sediment.queue.state.layout"
+local limit = require "sediment.admin.topics.limit"
 local offsets = require "sediment.local.offsets"
 local readers = require "sediment.admin.trim.readers"
 local retention_groups = require "sediment.topic.retention_groups"
@@ -19,18 +21,30 @@ local COMPACTED = "topic '%s' cannot be trimmed, because its cleanup.policy is c
 local HELD = "retention.groups holds unread records for %s"
 local SCRIPT = "its policy script '%s' may be a legal hold"
 local KEYED = "its cleanup.policy includes compact, so a key could lose its last value"
-local TABLE = "it holds a table (kind %s), which could lose its present rows"
+local TABLE = "it holds a table, which could lose its present rows"
 local FUTURE = "the time %s is in the future; to delete all records, pass --before latest"
 
 ---@class sediment.trim.plan: sediment.trim.request
 ---@field readers sediment.trim.readers
 ---@field objections string[] the reasons not to delete, which --force overrides
 
----@param config table<string, any>
+--- A table can lack a kind, as after `put` into an existing topic, but it has a shared file. With a
+--- retention, its topic is meant to lose old rows.
+---@param request sediment.trim.request
+---@return boolean
+local function holds_table(request)
+  if (request.config.kind or "none") ~= "none" then return true end
+  if not check.is_local(request.store) then return false end
+  local map = limit.describe(request.config) == limit.NONE and existing_map(request.topic)
+  if map then map:close() end
+  return map and true or false
+end
+
+---@param request sediment.trim.request
 ---@param groups { group: string, is_held: boolean }[] those with unread records
 ---@return string[]
-local function objections(config, groups)
-  local list, held = {}, {}
+local function objections(request, groups)
+  local config, list, held = request.config, {}, {}
   for _, lost in ipairs(groups) do
     if lost.is_held then held[#held + 1] = lost.group end
   end
@@ -38,8 +52,7 @@ local function objections(config, groups)
   local script = config["policy.script"] or ""
   if script ~= "" then list[#list + 1] = SCRIPT:format(script) end
   if config["cleanup.policy"]:find "compact" then list[#list + 1] = KEYED end
-  local is_table = (config.kind or "none") ~= "none"
-  if is_table then list[#list + 1] = TABLE:format(config.kind) end
+  if holds_table(request) then list[#list + 1] = TABLE end
   return list
 end
 
@@ -69,7 +82,7 @@ function trim.plan(store, name, before, partition)
   local plan = { store = store, topic = topic, name = name, config = config }
   plan.cuts = cuts.before(topic, name, before, partition)
   plan.readers = readers.find(plan)
-  plan.objections = objections(config, plan.readers.groups)
+  plan.objections = objections(plan, plan.readers.groups)
   return plan
 end
 
