@@ -86,6 +86,12 @@ for _, fs in ipairs(FILE_SYSTEMS) do
       assert.equal("every start has succeeded\n", output)
     end)
 
+    it("resumes the cleanup of a restored store when an append finds no room", function()
+      if mountable == nil then mountable = run(fs, "true") == 0 end
+      if not mountable then return pending("needs mkfs and the right to mount " .. fs.name) end
+      assert.equal("resumed\n", (select(2, run(fs, LUA .. " spec/full_disk/restored.lua"))))
+    end)
+
     it("blocks a job, which resumes by itself once there is space", function()
       if mountable == nil then mountable = run(fs, "true") == 0 end
       if not mountable then return pending("needs mkfs and the right to mount " .. fs.name) end
