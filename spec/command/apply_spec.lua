@@ -162,6 +162,13 @@ describe("sediment apply", function()
     refused "there is no policy script 'nothing'"
   end)
 
+  it("does not reset the configs that keep a job's dead letters", function()
+    write [[return { topics = { "t", bad = { partitions = 2 } }, from = { "t" },
+      dead_letter = "bad", on_record = function() end }]]
+    support.succeeded(apply())
+    says("nothing to change\n", "--reset")
+  end)
+
   it("saves an unlimited retention, so that no later default replaces it", function()
     write "return { t = {} }"
     support.succeeded(apply())

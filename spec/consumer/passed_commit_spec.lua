@@ -44,10 +44,34 @@ describe("a consumer group", function()
     assert(store:maintain())
   end
 
+  it("is told of trimmed records that were erased while it read an earlier segment", function()
+    assert(topic:alter { retention_ms = -1 } and topic:roll())
+    for i = 11, 20 do assert(topic:append("k" .. i, "v")) end
+    assert(topic:roll())
+    local consumer = join()
+    assert(consumer:poll { max = 2 } and topic:delete_records(15))
+    expire()
+    assert.same({ 8, "offset_out_of_range" }, { poll(consumer), poll(consumer) })
+  end)
+
+  it("gets no resync if its loop has found a compacted topic empty", function()
+    local users = assert(store:topic("users", { cleanup_policy = "compact" }))
+    local options = { group = "cache", topics = { "users" } }
+    loop(assert(store:consumer(options)))
+    assert(users:append("a", "1") and users:append("a", nil) and users:append("b", "1"))
+    support.purge(users)
+    assert.equal(1, poll(assert(store:consumer(options))))
+  end)
+
   describe("whose commit was passed", function()
     before_each(function()
       commit(2)
       assert(topic:delete_records(6))
+    end)
+
+    it("is given the command that moves it", function()
+      local command = "`sediment groups g --seek 6 --topic t --partition 0`"
+      assert.matches(command, select(2, join():poll()), 1, true)
     end)
 
     it("gets an error until it seeks, also after a commit and a restart", function()

@@ -122,6 +122,12 @@ describe("the target of a copy or a mirror", function()
     assert.equal(HOUR, inheritance.configs(heir)["retention.ms"])
   end)
 
+  it("gets a broker's default compaction, which makes the source ignore its retention", function()
+    local source = { ["cleanup.policy"] = "compact", ["retention.ms"] = HOUR }
+    local heir = { own = {}, source = source, is_cluster = false }
+    assert.equal("compact", inheritance.configs(heir)["cleanup.policy"])
+  end)
+
   it("has a topic for dead letters without retention", function()
     local source, target = sites.new {}, sites.new()
     assert(target.store:set_defaults { retention_ms = HOUR, retention_bytes = MIB })

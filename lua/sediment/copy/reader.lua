@@ -172,11 +172,13 @@ end
 ---@param times boolean whether timestamps count
 ---@return sediment.position.log
 function reader.position_log(log, p, offset, times)
-  return {
-    start = log:earliest(p),
-    log_end = log:latest(p, offset),
-    digest_at = function(at) return reader.digest_at(log, p, at, times) end,
-  }
+  local described = { start = log:earliest(p), log_end = log:latest(p, offset) }
+  function described.digest_at(at)
+    local digest = reader.digest_at(log, p, at, times)
+    if not digest then described.start = log:earliest(p) end
+    return digest
+  end
+  return described
 end
 
 return reader

@@ -183,7 +183,8 @@ local function compare(log, fingerprint)
   if fingerprint.offset < log.start then return "deleted" end
   if fingerprint.offset >= log.log_end then return "other" end
   local digest = log.digest_at(fingerprint.offset)
-  if not digest then return "gap" end
+  -- The lookup updates `start` if the record was deleted meanwhile.
+  if not digest then return fingerprint.offset < log.start and "deleted" or "gap" end
   return digest:sub(1, #fingerprint.digest) == fingerprint.digest and "same" or "other"
 end
 

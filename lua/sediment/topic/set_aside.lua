@@ -1,8 +1,15 @@
 -- Creates the topic for a job's or a mirror's dead letters, or for late records. These may be the
 -- only copies of their records, so no default of the store must delete them.
+local check = require "sediment.base.check"
 local optional_limits = require "sediment.topic.optional_limits"
 
 local set_aside = {}
+
+--- The configs that keep such a topic's records.
+set_aside.CONFIGS = {
+  ["cleanup.policy"] = "delete", ["retention.ms"] = -1, ["retention.bytes"] = -1,
+  ["policy.script"] = "",
+}
 
 local LIMITS = { "retention.ms", "retention.bytes" }
 
@@ -13,8 +20,7 @@ local LIMITS = { "retention.ms", "retention.bytes" }
 ---@param is_cluster? boolean
 ---@return any topic, string? message, string? code
 function set_aside.create(define, given, is_cluster)
-  local keeping = { ["cleanup.policy"] = "delete", ["retention.ms"] = -1, ["retention.bytes"] = -1 }
-  if not is_cluster then keeping["policy.script"] = "" end
+  local keeping = check.copy_with(set_aside.CONFIGS, "policy.script", not is_cluster and "" or nil)
   for key in pairs(given) do keeping[key:gsub("_", ".")] = nil end
   local function define_with(accepted)
     local config = {}

@@ -38,7 +38,8 @@ local function check_known(definition, described)
 end
 
 -- Opening a table saves its kind, and the first ttl sets key.expiry.
-local function is_saved_by_use(config, value)
+local function is_saved_by_use(definition, config, value)
+  if definition.is_set_aside and set_aside.CONFIGS[config] == value then return true end
   return config == "kind" or config == "key.expiry" and value
 end
 
@@ -77,7 +78,7 @@ local function compare(topic, definition, options, store)
     if new ~= nil and (new ~= old.value or pins_retention(config, old)) then
       set[config] = new
       lines[#lines + 1] = ("~ %s: %s %s (%s) -> %s"):format(name, config, text.value(old.value), old.source, text.value(new))
-    elseif new == nil and old.source == "topic" and not is_saved_by_use(config, old.value) then
+    elseif new == nil and old.source == "topic" and not is_saved_by_use(definition, config, old.value) then
       if reset then back[#back + 1] = config end
       lines[#lines + 1] = ("%s %s: %s %s %s"):format(reset and "~" or " ", name, config, text.value(old.value),
         reset and "-> the store's default" or "is not in the file")

@@ -112,6 +112,8 @@ local function value_in_source(name, row, topic)
   if topic.own[name] ~= nil then return topic.own[name] end
   local default = topic.source and topic.source[name]
   if row.effective then return default end
+  -- Without a broker's default policy, a retention that the source ignores would delete its keys.
+  if name == "cleanup.policy" and default ~= "delete" then return default end
   if not (row.usual and default) then return nil end
   if default < 0 or default > row.usual then return default end
 end
