@@ -9,6 +9,7 @@ enum { MAGIC_SIZE = 8, VERSION = 1, BODY = 96, CHECKSUM = 96, USED = 104 };
 /* A slot of a release before 0.5.0 has zeros in place of the marks. */
 enum { MARKS = 104, MARKS_CHECKSUM = 120, MARKS_END = 128 };
 enum { LATE = 128, LATE_CHECKSUM = 160, LATE_END = 168 };
+enum { GAP = 168, GAP_CHECKSUM = 184, GAP_END = 192 };
 [[gnu::nonstring]] static const char MAGIC[MAGIC_SIZE] = "SDMSTATE";
 
 static void encode_late_purges(const sdm_late_purges *late, uint8_t *slot) {
@@ -31,6 +32,19 @@ static sdm_late_purges decode_late_purges(const uint8_t *p, size_t size) {
   };
 }
 
+static void encode_crash_gap(sdm_crash_gap gap, uint8_t *slot) {
+  if (gap.to == 0) return;
+  sdm_put64(slot + GAP, (uint64_t)gap.from);
+  sdm_put64(slot + GAP + 8, (uint64_t)gap.to);
+  sdm_put64(slot + GAP_CHECKSUM, sdm_hash64(slot, GAP_CHECKSUM));
+}
+
+static sdm_crash_gap decode_crash_gap(const uint8_t *p, size_t size) {
+  bool is_valid = size >= GAP_END && sdm_get64(p + GAP_CHECKSUM) == sdm_hash64(p, GAP_CHECKSUM);
+  if (!is_valid) return (sdm_crash_gap){};
+  return (sdm_crash_gap){(int64_t)sdm_get64(p + GAP), (int64_t)sdm_get64(p + GAP + 8)};
+}
+
 void sdm_state_encode(const sdm_state_file *s, uint8_t slot[SDM_STATE_SLOT]) {
   memset(slot, 0, SDM_STATE_SLOT);
   memcpy(slot, MAGIC, MAGIC_SIZE);
@@ -51,6 +65,7 @@ void sdm_state_encode(const sdm_state_file *s, uint8_t slot[SDM_STATE_SLOT]) {
   sdm_put64(slot + MARKS + 8, s->marks.receives_unmarked ? 1 : 0);
   sdm_put64(slot + MARKS_CHECKSUM, sdm_hash64(slot, MARKS_CHECKSUM));
   encode_late_purges(&s->late_purges, slot);
+  encode_crash_gap(s->crash_gap, slot);
 }
 
 static sdm_expiry_marks decode_marks(const uint8_t *p, size_t size) {
@@ -85,6 +100,7 @@ bool sdm_state_decode(const uint8_t *bytes, size_t size, sdm_state_file *out) {
     bool valid = have == USED && decode_slot(bytes + at, &s);
     if (valid) s.marks = decode_marks(bytes + at, size - at);
     if (valid) s.late_purges = decode_late_purges(bytes + at, size - at);
+    if (valid) s.crash_gap = decode_crash_gap(bytes + at, size - at);
     if (valid && s.sequence > out->sequence) *out = s;
     damaged = damaged || (!valid && !sdm_is_zeroed(bytes + at, have));
   }

@@ -26,6 +26,12 @@ typedef struct sdm_late_purges {
   int64_t recent_end;
 } sdm_late_purges;
 
+/* The offsets that recovery has last skipped after a power failure. They never had a durable
+** record, so a reader loses nothing when the log start passes them. Both are 0 if there are none. */
+typedef struct sdm_crash_gap {
+  int64_t from, to;
+} sdm_crash_gap;
+
 typedef struct sdm_state_file {
   uint64_t sequence;            /* 0: nothing was ever written */
   bool clean;                   /* closed in order: the log ends at `end`, `position` bytes into its last segment */
@@ -40,6 +46,7 @@ typedef struct sdm_state_file {
   int64_t foreign_end;          /* records from here on are Sediment's own, which are of no transaction; 0: all are */
   sdm_expiry_marks marks;
   sdm_late_purges late_purges;
+  sdm_crash_gap crash_gap;
   bool damaged;                 /* when read: cut, empty, or a slot has bytes and is not valid, which may have been the newer one */
 } sdm_state_file;
 

@@ -51,6 +51,7 @@ for name in tiered windows queue expiries holds reminders edited views modules a
     mirrored backups; do
     generate "$name-$version" "write_$name" closed
 done
+generate "gap-$version" write_crash_gap closed
 generate "rejected-$version" write_failed_edit closed
 generate "tentative-$version" write_tentative_edit closed
 generate "bookkeeping-$version" write_amounts closed

@@ -28,6 +28,16 @@ describe("a store in a broker's log directory", function()
     assert.truthy(disk.exists(path .. "/.kafka_cleanshutdown"))
   end)
 
+  it("keeps what a broker has appended to a partition that it never wrote itself", function()
+    make { partitions = 2 }
+    local segments = { path .. "/t-0/" .. disk.log(0), path .. "/t-1/" .. disk.log(0) }
+    local bytes = disk.read(segments[1]) .. disk.read(segments[2])
+    for _, segment in ipairs(segments) do
+      if disk.read(segment) == "" then disk.write(segment, bytes) end
+    end
+    assert.equal("k=v k=v", support.words(support.open(path):topic("t"):records { partition = "all" }))
+  end)
+
   it("is not opened while a broker has it, nor a broker started while it is open", function()
     make()
     -- What Kafka does with java.nio's FileLock, which is a lock of fcntl.

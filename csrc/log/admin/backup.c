@@ -219,6 +219,7 @@ static void look_after(backup *b) {
   sdm_control *c = b->log->control;
   b->state.purge_floor = atomic_load(&c->purge_floor);
   b->state.late_purges = sdm_late_purges_load(c);
+  b->state.crash_gap = *sdm_control_crash_gap(c);
   b->state.cleaned_end = atomic_load(&c->cleaned_end);
   b->state.foreign_end = atomic_load(&c->foreign_end);
   b->state.first_append_ms = b->staged > 0 && b->end.position == 0 ? b->end.staged_since_ms : b->end.first_append_ms;

@@ -89,6 +89,8 @@ static int read_before(recovery *r) {
   if ((rc = sdm_leader_epoch_read(l, &r->leader_epoch)) < 0 || (rc = sdm_log_uploaded_range(l, &r->uploaded_start, &r->uploaded_end)) < 0) return rc;
   r->unsaved = sdm_control_valid(r->before, l->env->boot_id) && r->before->state_sequence < r->state.sequence;
   if (r->state.clean) r->same_boot = r->staged = false;      /* nothing was appended since, and the state file has a checksum */
+  /* Nothing was ever appended here, so any records are a broker's, of which the page knows nothing. */
+  if (r->same_boot && r->state.sequence == 0 && atomic_load(&r->before->log_end) == 0) r->same_boot = false;
   if ((rc = sdm_offsets_find(l->env, SDM_LOG_START_CHECKPOINT, l->topic, l->partition, &r->log_start)) < 0) return rc;
   r->clean_offset = sdm_offsets_hint(l->env, SDM_CLEANER_CHECKPOINT, l->topic, l->partition);
   r->recovery_point = sdm_offsets_hint(l->env, SDM_RECOVERY_CHECKPOINT, l->topic, l->partition);
@@ -460,6 +462,7 @@ static void publish(recovery *r) {
   atomic_store(&c->durable_end, durable < r->end.sealed_end ? durable : r->end.sealed_end);
   atomic_store(&c->purge_floor, floor);
   sdm_late_purges_store(c, r->state.late_purges);
+  *sdm_control_crash_gap(c) = r->state.crash_gap;
   atomic_store(&c->dirty_since_ms, durable < r->end.sealed_end ? r->now : -1);
   atomic_store(&c->truncated_bytes, r->truncated);
   atomic_store(&c->corrupt_batches, r->corrupt);
@@ -528,6 +531,16 @@ static int save_state(recovery *r) {
   return rc == SDM_DISK_FULL ? 0 : rc;
 }
 
+/* Saves that the log is about to skip from `end` to its reserved end. A gap that directly follows the last one extends it. On a full disk, the
+** next write of the state file saves it. */
+static int save_crash_gap(recovery *r, int64_t end, int64_t next) {
+  sdm_crash_gap *gap = sdm_control_crash_gap(r->log->control);
+  if (r->state.clean || r->state.damaged || next != r->state.reserved_end) return 0;
+  *gap = (sdm_crash_gap){gap->to == end ? gap->from : end, next};
+  int rc = sdm_log_state_write_locked(r->log, next, false);
+  return rc == SDM_DISK_FULL ? 0 : rc;
+}
+
 static int go_on(recovery *r) {
   sdm_log *l = r->log;
   if (r->state.clean && !r->cfg->remote_enable) sdm_log_list_active(l); /* Else all are listed. */
@@ -541,7 +554,8 @@ static int go_on(recovery *r) {
     int64_t end = atomic_load(&l->control->log_end), next = next_free_offset(r, end);
     /* A corrupt segment without a readable record still needs an offset, which is its name. */
     if (r->damaged_end && next == r->end.active_base && next < INT64_MAX) next++;
-    if (next > end || r->damaged_end || sync_failed(r)) rc = sdm_log_roll_locked(l, r->cfg, next, r->now);
+    if (next > end) rc = save_crash_gap(r, end, next);
+    if (rc == 0 && (next > end || r->damaged_end || sync_failed(r))) rc = sdm_log_roll_locked(l, r->cfg, next, r->now);
   }
   int64_t base = sdm_control_end(l->control)->position == 0 ? sdm_control_end(l->control)->active_base : 0;
   sdm_log_unlock(l);
