@@ -11,7 +11,7 @@ int64_t sdm_log_clean_offset(sdm_log *l);
 ** tombstones of those since the count was `seen`, or to 0. */
 int64_t sdm_log_late_purges_since(sdm_log *l, int64_t seen, int64_t *end);
 
-/* Returns 1 if a power failure has skipped all offsets from `from` up to `to`. It reads the state file. */
+/* Returns 1 if a power failure has skipped all offsets from `from` up to `to`. */
 int sdm_log_is_crash_gap(sdm_log *l, int64_t from, int64_t to);
 
 typedef struct sdm_script_deletions {

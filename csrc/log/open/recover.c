@@ -75,6 +75,13 @@ static void settle_doubt(recovery *r) {
   r->corrupt += sdm_log_state_estimate(&r->state, r->end.sealed_end, r->recovery_point);
 }
 
+/* If Sediment has never appended here, any records are a broker's, of which the page knows nothing. */
+static bool has_only_foreign_records(const recovery *r) {
+  sdm_file_info info;
+  if (r->state.sequence > 0 || atomic_load(&r->before->log_end) > 0) return false;
+  return sdm_segment_path_info(r->log->fs, r->log->dir, 0, SDM_FILE_LOG, "", &info) == 0 && info.size > 0;
+}
+
 static int read_before(recovery *r) {
   sdm_log *l = r->log;
   r->before = sdm_malloc(SDM_CONTROL_BYTES);
@@ -89,8 +96,7 @@ static int read_before(recovery *r) {
   if ((rc = sdm_leader_epoch_read(l, &r->leader_epoch)) < 0 || (rc = sdm_log_uploaded_range(l, &r->uploaded_start, &r->uploaded_end)) < 0) return rc;
   r->unsaved = sdm_control_valid(r->before, l->env->boot_id) && r->before->state_sequence < r->state.sequence;
   if (r->state.clean) r->same_boot = r->staged = false;      /* nothing was appended since, and the state file has a checksum */
-  /* Nothing was ever appended here, so any records are a broker's, of which the page knows nothing. */
-  if (r->same_boot && r->state.sequence == 0 && atomic_load(&r->before->log_end) == 0) r->same_boot = false;
+  if (r->same_boot && has_only_foreign_records(r)) r->same_boot = false;
   if ((rc = sdm_offsets_find(l->env, SDM_LOG_START_CHECKPOINT, l->topic, l->partition, &r->log_start)) < 0) return rc;
   r->clean_offset = sdm_offsets_hint(l->env, SDM_CLEANER_CHECKPOINT, l->topic, l->partition);
   r->recovery_point = sdm_offsets_hint(l->env, SDM_RECOVERY_CHECKPOINT, l->topic, l->partition);
