@@ -192,6 +192,13 @@ static void check(history *h) {
   OK(sdm_log_offset_for_time(f->log, ms, &found) >= 0 && CHECK_INT(found, naive(h, ms)));
 }
 
+/* In a rewritten segment, a gap before the log start cannot be told from erased records. */
+static bool is_at_trimmed_gap(history *h, size_t next_record) {
+  int64_t position = sdm_reader_position(h->reader);
+  bool has_gap = next_record < h->f.count && h->f.model[next_record].offset > position;
+  return has_gap && position < sdm_log_start(h->f.log);
+}
+
 static void use_reader(history *h) {
   fixture *f = &h->f;
   if (!h->reader) {
@@ -206,6 +213,7 @@ static void use_reader(history *h) {
   for (uint64_t n = below(h, 30); n > 0 && h->ok; n--, i++) {
     int rc = sdm_reader_next(h->reader, &record);
     if (rc == 0) OK(CHECK(i == f->count || f->model[i].offset >= h->reader_end));
+    else if (rc == SDM_OFFSET_OUT_OF_RANGE) OK(CHECK(is_at_trimmed_gap(h, i)));
     else OK(CHECK_INT(rc, 1) && CHECK(i < f->count && fixture_is(&record, &f->model[i])));
     if (rc <= 0) return drop_reader(h);
   }
