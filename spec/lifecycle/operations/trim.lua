@@ -1,4 +1,5 @@
 -- `sediment trim`, which must delete exactly the records before its position, or nothing.
+local disk = require "disk"
 local draw = require "lifecycle.draw"
 local fault = require "lifecycle.fault"
 
@@ -21,6 +22,12 @@ local function position_of(world, step, topic)
   return { ("@%.0f"):format(chosen.timestamp) }, before
 end
 
+local function has_shared_table(world, topic)
+  local metadata = disk.read(world:path("store/" .. topic.name .. "-0/partition.metadata"))
+  local id = metadata:match "topic_id: (%S+)"
+  return disk.exists(world:path("store/sediment.table-" .. id .. ".shared"))
+end
+
 steps.trim = {
   weight = 2,
   draw = function(r)
@@ -38,8 +45,12 @@ steps.trim = {
     if step.dry_run then words[#words + 1] = "--dry-run" end
 
     local must_fail = not topic.delete or topic.compact and not step.force
-    local output = world:command(words, must_fail)
+    local may_be_table = not step.force and has_shared_table(world, topic)
+    local output, _, errors = world:command(words, must_fail or may_be_table)
     if output and must_fail then fault "trim did not reject a compacted topic" end
+    if not output and not must_fail and not errors:find "holds a table" then
+      fault("trim failed for another reason: %s", errors)
+    end
     if not output or step.dry_run then return end
     world:observe(topic, { before = before })
     for _, record in ipairs(topic.records) do
