@@ -31,6 +31,14 @@ void sdml_push_message(lua_State *L) {
   if (is_transient) note_transient(L);
 }
 
+const char *sdml_note_mistake(lua_State *L, const char *problem) {
+  luaL_getmetatable(L, SDML_ERROR);
+  lua_pushstring(L, problem);
+  lua_setfield(L, -2, "last_mistake");
+  lua_pop(L, 1);
+  return problem;
+}
+
 int sdml_no_memory(lua_State *L) {
   lua_pushliteral(L, "not enough memory");
   note_transient(L);

@@ -1,0 +1,31 @@
+-- Usage errors that are mistakes of the program, whichever record it was handling: a missing unit,
+-- a missing partition, or a write that bypasses a transaction. They would fail every record, so
+-- they never make a dead letter.
+--
+-- Only the message survives a script's `assert` or `error`, so each mistake is recorded where it is
+-- found. The text of a record can therefore not pass for one.
+local core = require "sediment.core"
+
+local mistakes = {}
+
+-- The C modules record their mistakes in the same field (sdml_note_mistake).
+local shared = getmetatable(core.error("", ""))
+
+--- Records a mistake that the caller is about to raise, alone or as part of a message.
+---@param problem string
+---@return string problem
+function mistakes.note(problem)
+  shared.last_mistake = problem
+  return problem
+end
+
+--- Whether a message or a raised value reports the mistake that was recorded last.
+---@param failure any
+---@return boolean
+function mistakes.is(failure)
+  local text = type(failure) == "table" and rawget(failure, "message") or failure
+  if type(text) ~= "string" or not shared.last_mistake then return false end
+  return text:find(shared.last_mistake, 1, true) ~= nil
+end
+
+return mistakes
