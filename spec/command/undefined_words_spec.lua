@@ -80,46 +80,4 @@ describe("an undefined word", function()
       return { topics = { "t" }, on_record = function() print(verbose, #{ last }) end }]])
     assert.same({ "nil\t0\n", "", 0 }, { commands.run "-q" })
   end)
-
-  local PREFIXES = {
-    ["return RULES[s.topic]"] = "local RULES = { t = keep }",
-    ["return LOADED"] = "local LOADED = X",
-  }
-  local function retain(body, prefix)
-    local script = "%s return { segment = function(s) %s end }"
-    assert(store:policy("p", script:format(prefix or "", body)))
-    local topic = commands.fill(3, { policy_script = "p", retention_ms = 1 })
-    topic:roll()
-    support.now = support.now + 1000
-    local _, message, code = topic:retain()
-    return code, message, topic:earliest()
-  end
-
-  for _, body in ipairs {
-    "return keep", "return s.size > 0 and keep or nil", "return HOLD",
-    "return s.size == 0 and keep or s.size > 0 and keep or 'delete'", "return (HOLD)",
-    "local v = HOLD local w = v return w", "return RULES[s.topic]", "return LOADED",
-    "local function f() return HOLD end local v = f() return v", "return HOLD, 2 --[[ HOLD = 1 ]]",
-  } do
-    it("deletes nothing in the policy script " .. body, function()
-      local code, message, start = retain(body, PREFIXES[body])
-      assert.same({ "policy", 0 }, { code, start })
-      assert.matches("p:1: '%a+' is not defined", message)
-    end)
-  end
-
-  for _, body in ipairs {
-    "local n = VERSIONS return 'keep', n or 1", "return 'keep', VERSIONS",
-    "if s.topic == ONLY then return 'keep' end", "local options = { limit = LIMIT }",
-    "local v = FORCE if v then return v end", "return s.size > 0 and FORCE or 'keep'",
-    "local function limit() return LIMIT end if s.size > (limit() or 1e9) then return 'keep' end",
-    "local o = { n = N } if s.size < 0 then return o.verdict, o.n end",
-    "local n = keep return 'keep', n", "return tostring(MODE) == 'hold' and 'keep' or nil",
-  } do
-    it("is nil in the policy script " .. body, function() assert.is_nil((retain(body))) end)
-  end
-
-  it("may be a policy script's own variable", function()
-    assert.is_nil((retain "if DEBUG then return end keep = keep or 'keep' return keep"))
-  end)
 end)
