@@ -42,7 +42,7 @@ function probes.expiry(store)
   local config = { cleanup_policy = "compact", flush_ms = "forever" }
   local topic = assert(store:topic("expiring", config))
   local tombstones_end = topic:latest() + 2 * EXPIRING_KEYS
-  for i = 1, EXPIRING_KEYS do assert(topic:append("k" .. i, "v", { ttl = 1 })) end
+  for i = 1, EXPIRING_KEYS do assert(topic:append("k" .. i, "v", { ttl = "1ms" })) end
   return function() return topic:latest() >= tombstones_end end
 end
 

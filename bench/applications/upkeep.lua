@@ -44,7 +44,7 @@ function upkeep.expiry(directory)
   local kv = assert(store:kv "sessions")
   for i = 1, KEYS do
     local ttl = math.ceil((i * 7919 % KEYS + 1) * DAY_MS / KEYS)
-    assert(kv:put(("session:%016d"):format(i), VALUE, { ttl = ttl }))
+    assert(kv:put(("session:%016d"):format(i), VALUE, { ttl = ttl .. "ms" }))
   end
   os.execute "sleep 5"
   local function round()

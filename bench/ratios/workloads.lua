@@ -10,7 +10,7 @@ if name == "heap" then
   return print(collectgarbage "count")
 end
 
-local KEYS, VALUE, HOUR_MS = 10000, ("v"):rep(100), 3600000
+local KEYS, VALUE = 10000, ("v"):rep(100)
 local CALLS = tonumber(os.getenv "CALLS") or 300000
 
 local store = assert(require("sediment").open(directory))
@@ -51,7 +51,7 @@ function workloads.put()
 end
 
 function workloads.put_ttl()
-  local state, options = shared_table(), { ttl = HOUR_MS }
+  local state, options = shared_table(), { ttl = "1h" }
   return measure(function(key) assert(state:put(key, VALUE, options)) end)
 end
 
@@ -61,7 +61,7 @@ function workloads.incr()
 end
 
 function workloads.incr_ttl()
-  local state, options = shared_table(), { init = 0, ttl = HOUR_MS }
+  local state, options = shared_table(), { init = 0, ttl = "1h" }
   return measure(function(key) assert(state:incr(key, 1, options)) end)
 end
 

@@ -41,7 +41,7 @@ end
 
 local function with_expiring(w)
   with_state(w)
-  for i = 1, 1000 do assert(w.state:put("expiring" .. i, "v", { ttl = 1 })) end
+  for i = 1, 1000 do assert(w.state:put("expiring" .. i, "v", { ttl = "1ms" })) end
   w.count = w.state:count()
 end
 

@@ -25,7 +25,7 @@ function login.start()
   local form = ngx.req.get_post_args() or {}
   if not is_valid(form.user, form.password) then return ngx.exit(401) end
   local token = new_token()
-  assert(logins:add(key_of(token), form.user, { ttl = IDLE_MS }))
+  assert(logins:add(key_of(token), form.user, { ttl = IDLE_MS .. "ms" }))
   ngx.header["Set-Cookie"] = COOKIE:format(token, "")
   ngx.say("welcome, ", form.user)
 end
@@ -36,7 +36,7 @@ function login.user()
   local user, left = logins:get(key), logins:ttl(key)
   -- Unlike put, expire cannot undo a logout that another worker has just handled.
   if left and left < IDLE_MS - RENEW_AFTER_MS then
-    local renewed, message, code = logins:expire(key, IDLE_MS)
+    local renewed, message, code = logins:expire(key, IDLE_MS .. "ms")
     assert(renewed or code == "not_found", message)
   end
   return user

@@ -60,7 +60,7 @@ describe("the option delay", function()
     for _, shared in ipairs { false, true } do
       local state = assert(store:table("view", { shared = shared }))
       assert.matches("unknown option 'delay'",
-        support.raised(state.delete, state, "k", { delay = 1 }))
+        support.raised(state.delete, state, "k", { delay = "1ms" }))
       local offset = assert(state:put("k", "v", { delay = { time = 1800000000000 } }))
       assert.same({ { "sediment.due", "1800000000000" } },
         support.contents(store:topic "view", 0)[offset + 1].headers)

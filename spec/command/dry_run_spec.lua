@@ -101,7 +101,7 @@ describe("a dry run", function()
   end)
 
   it("expects differences while an expired row has no tombstone", function()
-    assert(input:put("c", "3", { ttl = 100 }))
+    assert(input:put("c", "3", { ttl = "100ms" }))
     assert(store:topic("t", { key_expiry = false }))
     build "return io.open 'flag' and 0 or n"
     shell "touch flag; sleep 0.1"

@@ -25,7 +25,7 @@ describe("the command, with deadlines", function()
     commands.write("a:1\nb:\n", "lines")
     commands.write("k,v\nc,3\n", "rows.csv")
     support.succeeded(command("produce", "t", "lines", "-K:", "-Z", "--ttl", "2h", "-q"))
-    support.succeeded(command("produce", "t", "rows.csv", "-k", "k", "--ttl", "7200000", "-q"))
+    support.succeeded(command("produce", "t", "rows.csv", "-k", "k", "--ttl", "7200000ms", "-q"))
     support.now = sediment.now()
     local state = assert(store:table "t")
     for _, key in ipairs { "a", "c" } do

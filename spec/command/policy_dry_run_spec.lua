@@ -83,7 +83,7 @@ describe("a policy script's dry run", function()
     assert(topic:alter { segment_ms = 1000 })
     support.now = support.now + 2000
     assert.matches("due to roll", estimate())
-    assert(topic:append("brief", "{}", { ttl = 1000 }))
+    assert(topic:append("brief", "{}", { ttl = "1s" }))
     assert.matches("may expire", estimate())
   end)
 

@@ -15,8 +15,8 @@ assert(queue:ack(assert(queue:take())))
 add "dead"
 assert(queue:reject(assert(queue:take()), "no such user"))
 add("waiting", { headers = { { "own", "1" }, { "null" } } })
-assert(queue:retry(assert(queue:take()), { delay = 2000 }))
-add("delayed", { delay = 3000 })
+assert(queue:retry(assert(queue:take()), { delay = "2s" }))
+add("delayed", { delay = "3s" })
 add "leased"
 assert(topic:append("tombstone", nil))
 assert(#assert(queue:take { max = 2 }).records == 2)

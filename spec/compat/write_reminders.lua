@@ -13,8 +13,8 @@ for _, name in ipairs { "dead", "cancelled", "again" } do
   assert(kv:put(name, name) and queue:reject(assert(queue:take()), "no such user"))
 end
 assert(kv:put("waiting", "waiting"))
-assert(queue:retry(assert(queue:take()), { delay = 2000, reason = "it is down" }))
-assert(kv:put("moved", "old", { delay = 1000 }) and not queue:take())
+assert(queue:retry(assert(queue:take()), { delay = "2s", reason = "it is down" }))
+assert(kv:put("moved", "old", { delay = "1s" }) and not queue:take())
 assert(kv:put("moved", "moved", { delay = { time = now + 3000 } }))
 now = now + 1
 assert(queue:pause() and queue:cancel { key = "cancelled" } and queue:run { key = "again" })

@@ -23,7 +23,7 @@ end
 assert(players:put("a", 5) and players:put("b", 7))
 local job = open "sum = function(n, view) view:emit('all', n) end"
 assert(job:wait() and job:close())
-assert(players:put("a", 5, { ttl = CENTURY_MS }))
+assert(players:put("a", 5, { ttl = ("%dms"):format(CENTURY_MS) }))
 
 local memo = assert(store:kv "points.memo")
 function Output.transact(...)

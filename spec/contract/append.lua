@@ -162,12 +162,12 @@ it("sets sediment.due with the option delay, in every kind of append", function(
   local store = contract.open { clock = function() return T end, transactional_id = name }
   local topic = assert(store:topic(name, {}))
   assert(topic:append(nil, nil, { delay = "5m" }))
-  assert(topic:append("k", "v", { delay = 1, sync = true, ttl = 7, headers = { h = 1 } }))
-  assert(topic:append_async(nil, "v", { delay = 2 }):wait())
+  assert(topic:append("k", "v", { delay = "1ms", sync = true, ttl = "7ms", headers = { h = 1 } }))
+  assert(topic:append_async(nil, "v", { delay = "2ms" }):wait())
   assert(topic:append_batch({
-    { headers = { h = 1 }, value = 1 }, { delay = 4 }, { delay = false }, { delay = 0 },
-  }, { delay = 3 }))
-  assert(store:transaction(function(tx) tx:append(topic, nil, "v", { delay = 5 }) end))
+    { headers = { h = 1 }, value = 1 }, { delay = "4ms" }, { delay = false }, { delay = 0 },
+  }, { delay = "3ms" }))
+  assert(store:transaction(function(tx) tx:append(topic, nil, "v", { delay = "5ms" }) end))
   local function at(kind, ms) return { "sediment." .. kind, ("%.0f"):format(T + ms) } end
   local headers, h = {}, { "h", "1" }
   for i, record in ipairs(support.collect(topic:records())) do headers[i] = record.headers or {} end

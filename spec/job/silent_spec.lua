@@ -42,9 +42,9 @@ describe("a job", function()
   it("does not warn of a condition that does not hold, or of a dead letter's error", function()
     assert(input:append("a", 1) and input:append("a", 1))
     assert.matches("^the job sets records aside[^\n]*$", warnings(with_table(function(c, r, own)
-      c:expire("none", 1)
+      c:expire("none", "1ms")
       own:transaction(function(tx) tx:abort() end)
-      own:transaction(function(tx) tx:expire(c, "none", 1) end)
+      own:transaction(function(tx) tx:expire(c, "none", "1ms") end)
       if c:add(r.key, 1) then assert(c:incr "none") end
     end, { dead_letter = "dead" })))
   end)
@@ -104,7 +104,7 @@ describe("a job", function()
 
   it("keeps a dead letter and its time, whatever its deadline", function()
     local time = support.now - 5
-    assert(input:append("a", 1, { ttl = 1, timestamp = time }))
+    assert(input:append("a", 1, { ttl = "1ms", timestamp = time }))
     assert(drain(script { dead_letter = "dead", on_record = error }))
     support.now = support.now + DAY
     assert(store:maintain())
@@ -179,8 +179,8 @@ describe("a job", function()
       assert(drain(script {
         init = function(_, own) c = assert(own:kv("c", { coalesce = true })) end,
         on_record = function()
-          assert(c:put("new", 1) and c:expire("new", DAY))
-          assert(c:expire("old", 5) and c:expire("old", false))
+          assert(c:put("new", 1) and c:expire("new", "1d"))
+          assert(c:expire("old", "5ms") and c:expire("old", false))
         end,
       }))
       local marked = {}

@@ -306,7 +306,7 @@ describe("store:job", function()
 
   it("has no conflict with expiry, or with a writer of other keys", function()
     local outer = assert(store:kv "counts")
-    assert(outer:put("gone", 1, { ttl = 1 }) and outer:put("a", 1, { ttl = 100 }))
+    assert(outer:put("gone", 1, { ttl = "1ms" }) and outer:put("a", 1, { ttl = "100ms" }))
     support.now = support.now + 1
     fill "a"
     assert(drain(counter { on_record = function()

@@ -71,7 +71,7 @@ describe("a window", function()
 
   it("skips the tombstones of expired keys, and warns once", function()
     local function count(n) return (n or 0) + 1 end
-    for key in ("ab"):gmatch "." do assert(input:append(key, 1, { ttl = 1 })) end
+    for key in ("ab"):gmatch "." do assert(input:append(key, 1, { ttl = "1ms" })) end
     local start = support.now - support.now % 100
     support.now = support.now + 200
     assert(store:maintain() and input:append("c", 1))

@@ -151,7 +151,8 @@ describe("a cluster", function()
     end
     exchange()
     exchange()
-    assert(here.topic:append("deleted", nil) and here.topic:append("replaced", "own", { ttl = 1 }))
+    assert(here.topic:append("deleted", nil))
+    assert(here.topic:append("replaced", "own", { ttl = "1ms" }))
     support.now = support.now + 120000
     assert(there.topic:append("renewed", "new", { ttl = "1d", timestamp = support.now }))
     assert(here.store:maintain())

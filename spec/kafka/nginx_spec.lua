@@ -42,9 +42,9 @@ describe("resty.sediment over a cluster", function()
     assert.equal("2", run [[ assert(state:put("new", "2")) return state:get "new" ]])
     assert.equal("unsupported", run [[ return (select(3, state:put("new", "3", { if_offset = false }))) ]])
     assert.equal("unsupported unsupported unsupported", run [[
-      return select(3, state:add("a", "1")) .. " " .. select(3, state:incr "new") .. " " .. select(3, state:expire("new", 1))]])
+      return select(3, state:add("a", "1")) .. " " .. select(3, state:incr "new") .. " " .. select(3, state:expire("new", "1ms"))]])
     assert.equal("true nil", run [[
-      assert(state:put("long", "1", { ttl = "1d" }) and state:put("short", "1", { ttl = 1 }))
+      assert(state:put("long", "1", { ttl = "1d" }) and state:put("short", "1", { ttl = "1ms" }))
       ngx.sleep(0.01)
       return tostring(state:ttl "long" < math.huge) .. " " .. tostring(state:get "short")]])
     assert.equal("", nginx:errors())

@@ -89,7 +89,7 @@ describe("an offline table", function()
 
   it("serves its file, reports its age, and catches up later", function()
     local store = open_store { timeout_ms = 60000 }
-    assert(online(store, { ordered = true }):put("c", "1", { ttl = 5000 }))
+    assert(online(store, { ordered = true }):put("c", "1", { ttl = "5s" }))
     assert(store:close())
     assert(topic:append("a", "2"))
     now = now + 3000

@@ -72,7 +72,7 @@ describe("a cluster's shared table", function()
   it("is converted to an ordered one, which skips expired keys and outlives its topic", function()
     local keys, plain = require("ordered").keys, open()
     local state = assert(store:table(name, { shared = true, ordered = true }))
-    assert(plain:put("ab", "1", { ttl = 1000 }))
+    assert(plain:put("ab", "1", { ttl = "1s" }))
     assert.equal("b ab a", keys(state:range { reverse = true }))
     now = now + 1000
     assert.same({ "a b", "b" }, { keys(state:range { limit = 2 }), (state:ceiling "aa") })

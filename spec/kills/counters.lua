@@ -23,7 +23,8 @@ for _ = 1, 1e6 do
   local sum = assert(state:incr(key, 1, { init = 0, ttl = "1d" }))
   acknowledged:write(("%d %d\n"):format(key, sum))
   if sum % 8 == 0 then
-    local _, message, code = state:add("lease" .. math.random(500), "x", { ttl = math.random(20) })
+    local options = { ttl = math.random(20) .. "ms" }
+    local _, message, code = state:add("lease" .. math.random(500), "x", options)
     assert(code == nil or code == "conflict", message)
   end
   if sum % 50 == 0 then assert(state:expire(key, "1d")) end

@@ -23,7 +23,8 @@ io.flush()
 for serial = 1, 2000 do
   local key, choice = arg[4] .. "." .. serial, math.random(100)
   local value = choice == 1 and "failing" or choice <= 10 and "flaky" or "good"
-  assert(topic:append(key, value, { delay = math.random(10) == 1 and math.random(300) or nil }))
+  local delay = math.random(10) == 1 and math.random(300) .. "ms" or nil
+  assert(topic:append(key, value, { delay = delay }))
   acknowledged:write(key .. " " .. value .. "\n")
   if serial % 2 == 0 then require("sediment.core").sleep_ms(1) end
 end

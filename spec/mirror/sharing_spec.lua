@@ -204,7 +204,7 @@ describe("sites", function()
         for i = 1, 60 do
           local is_deletion = draw(6) == 0
           assert(source.topic:append("k" .. draw(30), not is_deletion and i or nil,
-            { ttl = not is_deletion and draw(2) == 0 and (1 + draw(9)) * MINUTE or nil }))
+            { ttl = not is_deletion and draw(2) == 0 and (1 + draw(9)) .. "m" or nil }))
         end
         crash_points.set("copy.batch", function()
           if draw(2) == 0 then pass(1, target) end

@@ -261,7 +261,8 @@ describe("an example for nginx", function()
     start "rate_limiter"
     assert.same({ 15, 5 }, { statuses(20, "bob") })
     support.now = (os.time() - 1) * 1000
-    assert(support.open(folder .. "/store"):table("counters", { shared = true }):expire("ann", 1))
+    assert(support.open(folder .. "/store"):table("counters", { shared = true })
+      :expire("ann", "1ms"))
     assert.same({ 20, 5 }, { statuses(25, "ann") })
     assert(support.open(folder .. "/store"):kv("counters"):put("ann", 0))
     assert.same({ 20, 1 }, { statuses(21, "ann") })
@@ -285,7 +286,7 @@ describe("an example for nginx", function()
     assert(logins:expire((logins:pairs()()), "10m"))
     assert.equal("hello, ann", ask(jar, "/"))
     assert.is_true(logins:ttl((logins:pairs()())) >= 30 * 60000)
-    assert(logins:expire((logins:pairs()()), 1))
+    assert(logins:expire((logins:pairs()()), "1ms"))
     assert.matches("401", ask(jar, "/"))
     log_in()
     local old_cookie = "-b session=" .. disk.read(folder .. "/cookies"):match "session%s+(%S+)"

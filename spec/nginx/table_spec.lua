@@ -186,7 +186,7 @@ describe("a table in nginx", function()
           :format(path, shared),
         server = [[location / { return 200; log_by_lua_block {
           local n = assert(state:incr("n", 1, { init = 0, ttl = "1d" }))
-          assert(state:add("seen" .. n, "1", { ttl = "1d" }) and state:expire("seen" .. n, 1))
+          assert(state:add("seen" .. n, "1", { ttl = "1d" }) and state:expire("seen" .. n, "1ms"))
         } }]],
       }
       nginx:get("/[1-200]", "-Z --parallel-immediate")

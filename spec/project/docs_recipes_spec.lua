@@ -328,7 +328,7 @@ describe("docs/recipes.md", function()
     assert.equal("", mirror("--from", "latest"))
 
     support.now = os.time() * 1000 - 5000
-    assert(customers:append("3", "gone", { ttl = 1 }))
+    assert(customers:append("3", "gone", { ttl = "1ms" }))
     assert(customers:append("4", "x", { ttl = "1d" }))
     assert.equal("4|x\n", mirror())
     local database = scripts.quote(directory .. "/mirror.db")

@@ -61,7 +61,7 @@ for _, step in ipairs { 5 * MINUTE, 365 * DAY } do
 
     it("keeps the length of a retry's delay, whenever it was granted", function()
       add "a"
-      assert(queue:retry(take(queue), { delay = 2 * step + DAY }))
+      assert(queue:retry(take(queue), { delay = 2 * step + DAY .. "ms" }))
       add "b"
       pass(step)
       assert(queue:retry(take(queue), { delay = "3m" }))
@@ -78,7 +78,7 @@ for _, step in ipairs { 5 * MINUTE, 365 * DAY } do
     end)
 
     it("keeps the length of an append's delay, whenever it was granted", function()
-      add("a", { delay = step + DAY })
+      add("a", { delay = step + DAY .. "ms" })
       pass(step)
       add("b", { delay = "1m" })
       assert.equal("", drain(queue))

@@ -29,7 +29,7 @@ describe("a queue with latest", function()
 
   it("lets a record supersede one with the same value", function()
     put "a1"
-    put("a1", { delay = 5000 })
+    put("a1", { delay = "5s" })
     assert.equal("", drain(queue))
     pass(5000)
     assert.same({ "a1", "" }, { drain(queue), counts(queue) })
@@ -49,7 +49,7 @@ describe("a queue with latest", function()
 
   it("moves and cancels a delayed task, and keeps few of its copies", function()
     for i = 1, 200 do
-      put(("a%d b%d"):format(i, i), { delay = 5000 })
+      put(("a%d b%d"):format(i, i), { delay = "5s" })
       assert.equal("", drain(queue))
       pass(1000)
     end

@@ -71,7 +71,7 @@ local function run_history(seed, is_latest)
     serial = serial + 1
     local record = { key = r:pick(KEYS), value = "v" .. serial, attempt = 0, due = support.now }
     local ms = r:chance(0.5) and r:int(1, 3000) or 0
-    local delay = r:chance(0.5) and { time = support.now + ms } or ms
+    local delay = r:chance(0.5) and { time = support.now + ms } or ms .. "ms"
     assert(kv:put(record.key, record.value, { delay = delay }))
     record.due, records[record.value], newest[record.key] = record.due + ms, record, record
   end
@@ -90,7 +90,7 @@ local function run_history(seed, is_latest)
   local function finish(entry)
     local task, record = entry.task, entry.record
     local how, delay_ms = r:pick { "ack", "retry", "retry", "reject" }, r:int(0, 3000)
-    local argument = how == "retry" and { delay = delay_ms } or nil
+    local argument = how == "retry" and { delay = delay_ms .. "ms" } or nil
     local done, message, code = queue[how](queue, task, argument)
     if not records[record.value] then return assert.equal("fenced", code) end
     assert(done, message)

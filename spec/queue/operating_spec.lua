@@ -102,8 +102,8 @@ describe("operating a queue", function()
     add "own"
     queue = open()
     assert(queue:ack(take(queue)) and queue:reject(take(queue)))
-    add("other", { delay = 1 })
-    add("expires", { ttl = 5 })
+    add("other", { delay = "1ms" })
+    add("expires", { ttl = "5ms" })
     pass(1)
     local other = open { dead_letter = "elsewhere" }
     assert(other:reject(take(other, 2)))
@@ -178,7 +178,7 @@ describe("operating a queue", function()
 
   it("offers again the dead letters of a queue on dead letters", function()
     support.now = support.now - 60000
-    add("a", { ttl = 10 })
+    add("a", { ttl = "10ms" })
     local queue = open { dead_letter = "all" }
     assert(queue:reject(take(queue)))
     local second = assert(store:queue("all", { group = "h" }))

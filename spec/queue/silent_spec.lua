@@ -15,7 +15,7 @@ describe("a queue", function()
       handled = function(tx) tx:incr(state, "none") end,
       abort = function(tx) tx:abort() end,
       add = function(tx) tx:add(state, "k", 1) end,
-      expire = function(tx) tx:expire(state, "none", 1) end,
+      expire = function(tx) tx:expire(state, "none", "1ms") end,
     }
     assert(state:put("k", 1))
     add "lost handled abort add expire"
@@ -41,7 +41,7 @@ describe("a queue", function()
 
   it("writes a dead letter that does not expire", function()
     local queue = open()
-    add("a", { ttl = 10 })
+    add("a", { ttl = "10ms" })
     assert(queue:reject(fixture.take(queue), "no"))
     pass(20)
     assert.equal("a", drain(assert(store:queue("t.g.dead", { group = "alerts" }))))

@@ -107,18 +107,22 @@ function make.pairs(t, _, kind) return listed(t:pairs(), not kind.ordered) end
 function make.range(t, c) return listed(t:range(c.range)) end
 function make.floor(t, c) return nearest(t:floor(c.key)) end
 function make.ceiling(t, c) return nearest(t:ceiling(c.key)) end
-function make.add(t, c) return outcome(t:add(c.key, value_of(c), { ttl = c.ttl })) end
+local function ttl_of(c) return c.ttl and c.ttl .. "ms" end
+
+function make.add(t, c) return outcome(t:add(c.key, value_of(c), { ttl = ttl_of(c) })) end
 function make.delete(t, c) return outcome(t:delete(c.key, condition(c, t, {}))) end
-function make.expire(t, c) return outcome(t:expire(c.key, c.ttl or false, condition(c, t, {}))) end
+function make.expire(t, c)
+  return outcome(t:expire(c.key, ttl_of(c) or false, condition(c, t, {})))
+end
 
 function make.put(t, c)
-  local options = condition(c, t, { ttl = c.ttl, keep_ttl = c.keep_ttl })
+  local options = condition(c, t, { ttl = ttl_of(c), keep_ttl = c.keep_ttl })
   local is_short = not next(options) and c.n % 4 > 0 -- Even empty options take the general path.
   return outcome(t:put(c.key, value_of(c), not is_short and options or nil))
 end
 
 function make.incr(t, c)
-  local sum, _, code = t:incr(c.key, c.n, { init = c.init, ttl = c.ttl })
+  local sum, _, code = t:incr(c.key, c.n, { init = c.init, ttl = ttl_of(c) })
   return sum and shown(sum) or code
 end
 

@@ -117,12 +117,12 @@ for _, options in ipairs { {}, { format = "json" } } do
       job.record(function()
         try("put", "first", 1)
         try("get", "first")
-        assert(job.other:put("stored", 1, { ttl = 100 }))
+        assert(job.other:put("stored", 1, { ttl = "100ms" }))
         for _, key in ipairs { "expires", "lasts", "renewed" } do
-          try("put", key, 1, { ttl = 100 })
+          try("put", key, 1, { ttl = "100ms" })
         end
         try("put", "lasts", 2)
-        try("put", "first", 2, { ttl = 500 })
+        try("put", "first", 2, { ttl = "500ms" })
         support.now = support.now + 100
         for _, key in ipairs { "stored", "expires", "lasts", "first" } do try("get", key) end
         try("put", "renewed", 2)

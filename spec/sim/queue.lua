@@ -142,7 +142,7 @@ function steps.append()
   serial = serial + 1
   local topic, key, record = assert(store:topic "t"), "r" .. serial, { appended = "maybe" }
   local options = { partition = random(PARTITIONS) - 1, sync = random(2) == 1 }
-  options.delay = random(4) == 1 and random(2 * LEASE_MS) or nil
+  options.delay = random(4) == 1 and random(2 * LEASE_MS) .. "ms" or nil
   records[key] = record
   if watched(topic.append, topic, key, ("v"):rep(random(4) == 1 and 900 or 9), options) then
     record.appended = options.sync and "durable" or "yes"
@@ -289,8 +289,8 @@ disk = sim.new()
 store = assert(open_store(disk))
 do
   local kv, own = assert(store:kv "t"), assert(store:queue("t", { group = "g", latest = true }))
-  assert(kv:put("k", "durable", { delay = 1000, sync = true }) and not own:take() and own:resume())
-  assert(seed % 2 == 0 and kv:delete "k" or kv:put("k", "moved", { delay = 2000 }))
+  assert(kv:put("k", "durable", { delay = "1s", sync = true }) and not own:take() and own:resume())
+  assert(seed % 2 == 0 and kv:delete "k" or kv:put("k", "moved", { delay = "2s" }))
   watched(own.take, own)
   watched(own.pause, own)
 end

@@ -21,7 +21,7 @@ for kind, options in pairs {
     after_each(support.cleanup)
 
     it("add writes only if the key is not live", function()
-      assert.same({ 0, 0 }, { state:add("a", 1, { ttl = 10 }) })
+      assert.same({ 0, 0 }, { state:add("a", 1, { ttl = "10ms" }) })
       assert.same({ nil, "key 'a' exists", "conflict" }, { state:add("a", 2) })
       assert(topic:append("b", "1"))
       assert.equal("conflict", code_of(state:add("b", 2)))
@@ -31,7 +31,7 @@ for kind, options in pairs {
     end)
 
     it("incr sets the ttl only at creation, and starts again after it", function()
-      local window = { init = 10, ttl = 100 }
+      local window = { init = 10, ttl = "100ms" }
       assert.equal(11, state:incr("a", 1, window))
       support.now = support.now + 60
       assert.same({ 12, 7, 40 }, { state:incr "a", state:incr("a", -5, window), state:ttl "a" })
@@ -44,7 +44,7 @@ for kind, options in pairs {
 
     it("incr sees appends, and gives a key without a deadline none", function()
       assert(topic:append("a", "41"))
-      assert.equal(42, state:incr("a", 1, { init = 0, ttl = 5 }))
+      assert.equal(42, state:incr("a", 1, { init = 0, ttl = "5ms" }))
       assert.equal(math.huge, state:ttl "a")
     end)
 
@@ -66,16 +66,16 @@ for kind, options in pairs {
     end)
 
     it("expire returns the offset with which a lock is renewed and released", function()
-      local first = assert(state:add("a", 1, { ttl = 10 }))
+      local first = assert(state:add("a", 1, { ttl = "10ms" }))
       assert(topic:append("b", "1"))
-      assert.same({ true, 2 }, { state:expire("a", 20, { if_offset = first }) })
+      assert.same({ true, 2 }, { state:expire("a", "20ms", { if_offset = first }) })
       assert.same({ true, 3 }, { state:expire("a", false, { if_offset = 2 }) })
       assert.equal("conflict", code_of(state:delete("a", { if_offset = first })))
       assert(state:delete("a", { if_offset = 3 }))
     end)
 
     it("expire changes only the deadline", function()
-      assert(topic:append("a", "[1.0, 2]", { ttl = 10, headers = { h = "v" } }))
+      assert(topic:append("a", "[1.0, 2]", { ttl = "10ms", headers = { h = "v" } }))
       assert.is_true(state:expire("a", "1s"))
       assert.equal(1000, state:ttl "a")
       assert.is_true(state:expire("a", false, { sync = true }))
@@ -83,7 +83,7 @@ for kind, options in pairs {
       local last = support.collect(topic:records())[3]
       assert.equal("sediment.renewal", table.remove(last.headers)[1])
       assert.same({ "[1.0, 2]", { { "h", "v" } } }, { last.value, last.headers })
-      assert(topic:append("a", "[3.0]", { ttl = 10 }) and state:expire("a", 1))
+      assert(topic:append("a", "[3.0]", { ttl = "10ms" }) and state:expire("a", "1ms"))
       assert.equal("a=[3.0]", support.words(topic:records { from = 4 }))
       support.now = support.now + 1
       assert.equal("not_found", code_of(state:expire("a", "1h")))
@@ -101,7 +101,7 @@ for kind, options in pairs {
     end)
 
     it("follow a key after partitions were added", function()
-      for i = 1, 8 do assert(state:incr(i, 1, { init = 0, ttl = 10 })) end
+      for i = 1, 8 do assert(state:incr(i, 1, { init = 0, ttl = "10ms" })) end
       assert(topic:alter { partitions = 4 })
       for i = 1, 8 do
         assert.equal(2, state:incr(i))
@@ -124,7 +124,9 @@ for kind, options in pairs {
     it("fail on a read-only store and a deleted topic", function()
       assert(state:put("a", 1))
       local function codes(view)
-        return { code_of(view:incr "a"), code_of(view:add("b", 1)), code_of(view:expire("a", 1)) }
+        return {
+          code_of(view:incr "a"), code_of(view:add("b", 1)), code_of(view:expire("a", "1ms")),
+        }
       end
       local readonly = assert(support.open(path, { readonly = true }):table("t", options))
       assert.same({ "readonly", "readonly", "readonly" }, codes(readonly))
@@ -180,7 +182,7 @@ describe("the atomic calls", function()
     local state = assert(store:table("t", { shared = true }))
     local holder = suspended.in_table(path)
     finally(holder.kill)
-    for i = 1, 3 do assert.equal(i, state:incr("n", 1, { init = 0, ttl = 10 })) end
+    for i = 1, 3 do assert.equal(i, state:incr("n", 1, { init = 0, ttl = "10ms" })) end
     assert.equal("conflict", code_of(state:add("n", 1)))
     support.now = support.now + 10
     assert(state:add("n", 1))

@@ -8,7 +8,7 @@ local KINDS = {
   { name = "through an overlay", shared = true, readonly = true },
   { name = "through an overlay without a file", shared = true, readonly = true, no_file = true },
 }
-local TTL, SWEEP_MS = { ttl = 1000 }, 5000
+local TTL, SWEEP_MS = { ttl = "1s" }, 5000
 local FILLER = ("x"):rep(100000)
 
 local now, store, topic, writer, state, watcher, called
@@ -131,10 +131,10 @@ for _, kind in ipairs(KINDS) do
 
     it("is reported when the key moves to another partition", function()
       open(kind, 2)
-      assert(topic:append("a", "1", { ttl = 1000, partition = 1 }))
+      assert(topic:append("a", "1", { ttl = "1s", partition = 1 }))
       expect { a = "1" }
       now = now + 1000
-      assert(topic:append("a", "2", { ttl = 1000, partition = 0 }))
+      assert(topic:append("a", "2", { ttl = "1s", partition = 0 }))
       expect { a = "-2" }
       now = now + 1000
       assert(writer:put("a", "3"))
@@ -215,7 +215,7 @@ describe("an expiry before a write with an earlier timestamp", function()
   for i, kind in ipairs(KINDS) do
     it("is reported " .. kind.name, function()
       open(kind, i % 2 * 2 + 1)
-      local options = { ttl = 1000, timestamp = now - 5000 }
+      local options = { ttl = "1s", timestamp = now - 5000 }
       assert(writer:put("k", "a", options))
       expect { k = "a" }
       for _, write in ipairs { WRITES[1], WRITES[3] } do
@@ -229,7 +229,7 @@ describe("an expiry before a write with an earlier timestamp", function()
 
   it("has a marked tombstone", function()
     open(KINDS[1], 1)
-    assert(writer:put("k", "a", { ttl = 1000 }))
+    assert(writer:put("k", "a", { ttl = "1s" }))
     now = now + 1000
     assert(writer:put("k", "b", { timestamp = now - 5000 }))
     local tombstone = support.collect(topic:records())[2]

@@ -314,7 +314,7 @@ describe("keys expire in more topics than there are descriptors", function()
         local store = assert(require("sediment").open("s", { background = background }))
         for i = 1, 150 do topics[i] = assert(store:topic("t" .. i, {})) end
         for round = 1, 2 do
-          for _, topic in ipairs(topics) do assert(topic:append("k", "v", { ttl = 1 })) end
+          for _, topic in ipairs(topics) do assert(topic:append("k", "v", { ttl = "1ms" })) end
           if not background then
             local report = store:maintain { now = require("sediment").now() + 1 }
             assert(report.failed == 0, report.reason)

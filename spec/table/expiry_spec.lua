@@ -39,10 +39,10 @@ describe("the option ttl", function()
   it("applies to a batch, to its records and to append_async", function()
     local topic = support.topic {}
     assert(topic:append_batch({
-      { key = 1, value = 1, headers = { h = "x" } }, { key = 2, value = "v", ttl = 7 },
+      { key = 1, value = 1, headers = { h = "x" } }, { key = 2, value = "v", ttl = "7ms" },
       { key = 3, ttl = false },
-    }, { ttl = 5 }))
-    assert(topic:append_async("k", "v", { ttl = 9 }):wait())
+    }, { ttl = "5ms" }))
+    assert(topic:append_async("k", "v", { ttl = "9ms" }):wait())
     assert.same({ 5, 7, nil, 9 }, {
       deadline_at(topic, 0), deadline_at(topic, 1), deadline_at(topic, 2), deadline_at(topic, 3),
     })
@@ -61,9 +61,9 @@ describe("the option ttl", function()
       assert.matches("ttl: ", raised(state.expire, state, "k", ttl))
     end
     assert.matches("ttl: ", raised(state.expire, state, "k"))
-    assert.matches("a key and a value", raised(topic.append, topic, nil, "v", { ttl = 1 }))
-    assert.matches("a key and a value", raised(topic.append, topic, "k", nil, { ttl = 1 }))
-    assert.matches("unknown option", raised(state.delete, state, "k", { ttl = 1 }))
+    assert.matches("a key and a value", raised(topic.append, topic, nil, "v", { ttl = "1ms" }))
+    assert.matches("a key and a value", raised(topic.append, topic, "k", nil, { ttl = "1ms" }))
+    assert.matches("unknown option", raised(state.delete, state, "k", { ttl = "1ms" }))
     assert.same({ 0, false }, { topic:latest(), topic:config()["key.expiry"] })
   end)
 end)
@@ -78,9 +78,9 @@ for kind, options in pairs(KINDS) do
     after_each(support.cleanup)
 
     it("hides a key from its deadline on, in every handle", function()
-      assert(state:put("a", "1", { ttl = 100 }))
+      assert(state:put("a", "1", { ttl = "100ms" }))
       assert(state:put("b", "2"))
-      assert(topic:append("c", "3", { ttl = 100 }))
+      assert(topic:append("c", "3", { ttl = "100ms" }))
       local readonly = assert(support.open(path, { readonly = true }):table("t", options))
       assert(state:update() and assert(store:table("t", options)):close())
       local views = { state, readonly, assert(store:table("t", options)) }
@@ -97,9 +97,9 @@ for kind, options in pairs(KINDS) do
     end)
 
     it("takes the deadline from the latest record alone", function()
-      assert(state:put("a", "1", { ttl = 10 }) and state:put("a", "2"))
-      assert(state:put("b", "1") and state:put("b", "1", { ttl = 10 }))
-      assert(state:put("c", "1", { ttl = 10 }) and state:delete "c" and state:put("c", "2"))
+      assert(state:put("a", "1", { ttl = "10ms" }) and state:put("a", "2"))
+      assert(state:put("b", "1") and state:put("b", "1", { ttl = "10ms" }))
+      assert(state:put("c", "1", { ttl = "10ms" }) and state:delete "c" and state:put("c", "2"))
       support.now = support.now + 10
       assert.equal("a=2 c=2", contents(state))
     end)
@@ -113,17 +113,17 @@ for kind, options in pairs(KINDS) do
     end)
 
     it("counts an expired key as absent in conditions", function()
-      local offset = state:put("a", "1", { ttl = 10 })
+      local offset = state:put("a", "1", { ttl = "10ms" })
       support.now = support.now + 10
       assert.equal("conflict", select(3, state:put("a", "2", { if_offset = offset })))
-      assert(state:put("a", "2", { if_offset = false, ttl = 5 }))
+      assert(state:put("a", "2", { if_offset = false, ttl = "5ms" }))
       assert.equal(5, state:ttl "a")
     end)
 
     it("keeps the deadline of each partition's record", function()
       assert(topic:alter { partitions = 2, cleanup_policy = "compact,delete" })
-      assert(topic:append("a", "old", { partition = 0, ttl = 50, timestamp = support.now - 1 }))
-      assert(topic:append("a", "new", { partition = 1, ttl = 10 }))
+      assert(topic:append("a", "old", { partition = 0, ttl = "50ms", timestamp = support.now - 1 }))
+      assert(topic:append("a", "new", { partition = 1, ttl = "10ms" }))
       assert(state:update())
       support.now = support.now + 10
       assert.is_nil(state:get "a")
@@ -135,7 +135,7 @@ for kind, options in pairs(KINDS) do
       local real = assert(sediment.open(support.path(), { background = false }))
       assert(real:topic("t", {}))
       state = assert(real:table("t", options))
-      assert(state:put("short", "1", { ttl = 1 }) and state:put("long", "1", { ttl = "1d" }))
+      assert(state:put("short", "1", { ttl = "1ms" }) and state:put("long", "1", { ttl = "1d" }))
       local deadline = sediment.now() + 1
       repeat until sediment.now() >= deadline
       for _ = 1, 200 do assert.same({ nil, "1" }, { state:get "short", state:get "long" }) end
@@ -151,7 +151,7 @@ describe("deadlines", function()
 
   it("hide keys from an index", function()
     local state = assert(store:table("t", { index = { by = function() return 1 end } }))
-    assert(state:put("a", "1", { ttl = 1 }) and state:put("b", "1"))
+    assert(state:put("a", "1", { ttl = "1ms" }) and state:put("b", "1"))
     support.now = support.now + 1
     local found = {}
     for key in state:lookup("by", 1) do found[#found + 1] = key end
@@ -159,7 +159,7 @@ describe("deadlines", function()
   end)
 
   it("pass through several snapshots, however their keys are loaded", function()
-    for i = 1, 3 do assert(topic:append(i, "v", { ttl = 10 * i })) end
+    for i = 1, 3 do assert(topic:append(i, "v", { ttl = 10 * i .. "ms" })) end
     for _, touch in ipairs { function() end, contents, function(t) t:get(1) end } do
       local state = assert(store:table("t", { snapshot = true }))
       touch(state)
@@ -176,7 +176,7 @@ describe("deadlines", function()
   it("count at the time of a past state, before and after the sweep", function()
     local began = support.now
     assert(topic:alter { min_compaction_lag_ms = "1d" })
-    assert(topic:append("a", "1", { ttl = 10 }))
+    assert(topic:append("a", "1", { ttl = "10ms" }))
     support.now = began + 100
     for _ = 1, 2 do
       assert.equal("a=1", contents(assert(store:table("t", { at = { time = began + 9 } }))))

@@ -14,7 +14,7 @@ describe("loading an in-memory table of JSON", function()
     local texts = { "null", "false", "7", "2.0", '"a"', "[]", "[null,1.50]", "9007199254740993" }
     for i, text in ipairs(texts) do assert(topic:append(i, "{") and topic:append(i, text)) end
     assert(topic:append("deleted", "{") and topic:append("deleted", nil))
-    assert(topic:append("expires", "{}", { ttl = 100 }))
+    assert(topic:append("expires", "{}", { ttl = "100ms" }))
     local apply = spy.on(contents, "apply")
     local bulk = assert(open())
     apply:revert()

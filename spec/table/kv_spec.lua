@@ -241,7 +241,7 @@ describe("another table", function()
   it("promises no more time than retention leaves, also after a change of the configs", function()
     local topic, store = support.topic { cleanup_policy = "compact" }
     local t = assert(store:table "t")
-    assert(t:put("k", 1, { ttl = 5000 }) and t:ttl "k" == 5000)
+    assert(t:put("k", 1, { ttl = "5s" }) and t:ttl "k" == 5000)
     assert(topic:alter { cleanup_policy = "compact,delete", retention_ms = 1000 })
     for _, left in ipairs { 400, 0 } do
       support.now = support.now + 600

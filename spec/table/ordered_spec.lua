@@ -92,9 +92,9 @@ describe("an ordered table", function()
   it("skips expired keys and those that decode to nil, outside the limit", function()
     put(topic, "a=x b=2 d=x e=5")
     local state = open { decode = tonumber }
-    assert(state:put("c", "3", { ttl = 1000 }))
+    assert(state:put("c", "3", { ttl = "1s" }))
     local reader = open({ decode = tonumber }, support.open(path, { readonly = true }))
-    assert(topic:append("c2", "3", { ttl = 1000 }) and reader:update())
+    assert(topic:append("c2", "3", { ttl = "1s" }) and reader:update())
     assert.equal("b c", keys(state:range { limit = 2 }))
     assert.equal("b c c2", keys(reader:range { limit = 3 }))
     support.now = support.now + 1000
@@ -106,7 +106,7 @@ describe("an ordered table", function()
 
   it("skips expired keys by the system's clock", function()
     support.now = 1000
-    assert(topic:append("a", "1", { ttl = 1000 }) and topic:append("c", "1") and store:close())
+    assert(topic:append("a", "1", { ttl = "1s" }) and topic:append("c", "1") and store:close())
     local real = assert(sediment.open(path, { background = false }))
     local state = open(nil, real)
     assert(state:put("b", "1", { ttl = "1d" }))

@@ -18,8 +18,8 @@ describe("the sweep", function()
   end
 
   it("appends one tombstone at the deadline, without an open table", function()
-    assert(topic:append("a", "1", { ttl = 10 }) and topic:append("b", "1", { ttl = 20 }))
-    assert(topic:append("renewed", "1", { ttl = 10 }) and topic:append("renewed", "2"))
+    assert(topic:append("a", "1", { ttl = "10ms" }) and topic:append("b", "1", { ttl = "20ms" }))
+    assert(topic:append("renewed", "1", { ttl = "10ms" }) and topic:append("renewed", "2"))
     maintain_after(9)
     assert.equal(4, topic:latest())
     maintain_after(6)
@@ -32,7 +32,7 @@ describe("the sweep", function()
   it("reaches count and on_change", function()
     local options, heard = of.listener()
     local state = assert(store:table("t", options))
-    assert(state:put("a", "1", { ttl = 10 }))
+    assert(state:put("a", "1", { ttl = "10ms" }))
     maintain_after(10)
     assert(state:update())
     assert.same({ "a:nil>1 a:1>nil", 0 }, { heard(), state:count() })
@@ -41,21 +41,21 @@ describe("the sweep", function()
   it("deletes the key in all its partitions", function()
     assert(topic:alter { partitions = 3, delete_retention_ms = 0 })
     assert(topic:append("a", "old", { partition = 2, timestamp = support.now - 1 }))
-    assert(topic:append("a", "new", { partition = 0, ttl = 10 }))
+    assert(topic:append("a", "new", { partition = 0, ttl = "10ms" }))
     for _ = 1, 4 do maintain_after(2 * HOUR) end
     assert.equal("", support.words(topic:records { partition = "all" }))
   end)
 
   it("stays within the topic's limit on old timestamps", function()
     assert(topic:alter { message_timestamp_before_max_ms = 5 })
-    assert(topic:append("a", "1", { ttl = 10 }))
+    assert(topic:append("a", "1", { ttl = "10ms" }))
     maintain_after(100)
     assert.equal("a=1 a-", support.words(topic:records()))
   end)
 
   it("is turned on by the first ttl, unless key.expiry is false", function()
     local off = assert(store:topic("off", { cleanup_policy = "compact", key_expiry = false }))
-    assert(off:append("a", "1", { ttl = 1 }) and topic:append("a", "1", { ttl = 1 }))
+    assert(off:append("a", "1", { ttl = "1ms" }) and topic:append("a", "1", { ttl = "1ms" }))
     maintain_after(1)
     assert.same({ 1, 2 }, { off:latest(), topic:latest() })
     assert.same({ true, HOUR }, { topic:config()["key.expiry"],
@@ -83,7 +83,7 @@ describe("the sweep", function()
   end)
 
   it("rebuilds a corrupt table", function()
-    for i = 1, 100 do assert(topic:append(i, "secret", { ttl = 10 })) end
+    for i = 1, 100 do assert(topic:append(i, "secret", { ttl = "10ms" })) end
     maintain_after(0)
     local file = path .. "/" .. disk.list(path, "sediment.table-")[1]
     disk.write(file, (disk.read(file):gsub("secret", "secreT")))
@@ -92,7 +92,7 @@ describe("the sweep", function()
   end)
 
   it("reports a suspended holder of the table's lock", function()
-    assert(topic:append("a", "1", { ttl = 10 }))
+    assert(topic:append("a", "1", { ttl = "10ms" }))
     local holder = suspended.in_table(path)
     finally(holder.kill)
     assert(topic:append("b", "1"))
@@ -112,7 +112,7 @@ describe("the sweep with the real clock", function()
     for _ = 1, 2 do
       local topic = assert(store:topic("t", { cleanup_policy = "compact" }))
       for round = 1, 2 do
-        assert(topic:append("a", "1", { ttl = 50 }))
+        assert(topic:append("a", "1", { ttl = "50ms" }))
         assert(topic:wait(2 * round - 1, 60000))
       end
       assert.equal("a=1 a- a=1 a-", support.words(topic:records()))

@@ -74,7 +74,7 @@ describe("a transaction", function()
   it("keeps the headers of a key whose deadline it changes or keeps", function()
     assert(store:transaction(function(tx)
       tx:put(state, "k", "v", { headers = { z = "1", a = { "2", "3" } } })
-      tx:expire(state, "k", 500)
+      tx:expire(state, "k", "500ms")
       tx:put(state, "k", "w", { keep_ttl = true, headers = { z = "1", a = { "2", "3" } } })
     end))
     local deadline = { "sediment.expires", ("%d"):format(support.now + 500) }
@@ -90,7 +90,7 @@ describe("a transaction", function()
     local real = assert(sediment.open(support.path(), { background = false }))
     finally(function() real:close() end)
     local holds = assert(real:topic("t", {}) and real:table("t", { shared = true }))
-    assert(holds:put("hold", "ana", { ttl = 30 }))
+    assert(holds:put("hold", "ana", { ttl = "30ms" }))
     assert(real:transaction(function(tx)
       local buyer = tx:get(holds, "hold")
       while holds:get "hold" do holds:wait(5) end
@@ -104,14 +104,14 @@ describe("a transaction", function()
       support.now = support.now + 10
       return value
     end }))
-    assert(state:put("hold", "ana", { ttl = 5 }))
+    assert(state:put("hold", "ana", { ttl = "5ms" }))
     assert.equal("not_found", (select(3, slow:expire("hold", "1h"))))
   end)
 
   it("reports usage errors at the program's line", function()
     for text, f in pairs {
       ["#3 to 'incr'"] = function(tx) tx:incr(state, "b", "1") end,
-      ["unknown option 'sync'"] = function(tx) tx:expire(state, "b", 1, { sync = true }) end,
+      ["unknown option 'sync'"] = function(tx) tx:expire(state, "b", "1ms", { sync = true }) end,
       ["keep_ttl: boolean"] = function(tx) tx:put(state, "b", 1, { keep_ttl = 1 }) end,
       ["is not ordered"] = function(tx) tx:range(store:table "t") end,
       ["#2 to 'range'"] = function(tx) tx:range(state, { limit = -1 }) end,

@@ -126,7 +126,7 @@ for kind, options in pairs { memory = {}, shared = { shared = true } } do
           tx:put(state, "a", 1)
           tx:delete(state, "b")
           tx:append(store:topic "t", "c", "3")
-          tx:put(state, "d", "4", { ttl = 10 })
+          tx:put(state, "d", "4", { ttl = "10ms" })
           assert.same({ "1", "3", "4" },
             { tx:get(state, "a"), tx:get(state, "c"), tx:get(state, "d") })
           assert.is_nil(tx:get(state, "b"))

@@ -126,7 +126,7 @@ describe("a failed edit", function()
       for _ = 1, 150 do put("plans", { basic = { limit = 1 } }) end
     end,
     ["a new deadline"] = function()
-      assert(store:kv "plans":put("basic", '{"limit":1}', { ttl = 3600000 }))
+      assert(store:kv "plans":put("basic", '{"limit":1}', { ttl = "1h" }))
     end,
     ["the loss of their file"] = function(load)
       load()
@@ -348,7 +348,7 @@ describe("a failed edit", function()
   end)
 
   it("lets an expired row leave, and one whose tombstone the job has missed", function()
-    assert(store:kv "players":put("d", '{"team":"RED"}', { ttl = 1000 }))
+    assert(store:kv "players":put("d", '{"team":"RED"}', { ttl = "1s" }))
     build({ u = map("players", team_of), v = map("u", same) }, 1)
     put("players", { a = false })
     assert(store:delete_group "g")

@@ -23,7 +23,7 @@ local function write(world, r, site)
       if world.is_compacted and r:chance(0.2) then
         assert(topic:append(site.id .. key, nil))
       else
-        local ttl = world.is_compacted and r:pick { 1, "1d", false, false } or nil
+        local ttl = world.is_compacted and r:pick { "1ms", "1d", false, false } or nil
         append(world, site, topic, key, { ttl = ttl })
       end
     end

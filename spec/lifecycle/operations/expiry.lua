@@ -29,7 +29,7 @@ function remote.write_with_ttl(worker, step)
   local value = handles.encode(handle, step.value)
   -- The option overrides the header's deadline, which has long passed.
   local headers = step.headers and { { "sediment.expires", "5" } }
-  local options = { ttl = step.ttl or false, headers = headers }
+  local options = { ttl = step.ttl and ("%.0fms"):format(step.ttl) or false, headers = headers }
   worker.must(state[step.method](state, step.key, value, options))
 end
 

@@ -59,7 +59,7 @@ end
 
 function remote.first_heartbeat(worker, step)
   local handle = heartbeats(worker, step)
-  worker.must(handle.state:put("node", "first", { ttl = 2 }))
+  worker.must(handle.state:put("node", "first", { ttl = "2ms" }))
   handle.watcher = handle.state:watch()
 end
 

@@ -82,7 +82,7 @@ function remote.settle_hold(worker, step)
   worker.tables.seats = worker.tables.seats
     or { state = must(store:table("seats", { shared = true, ordered = true })) }
   local seats, hold, deadline = worker.tables.seats.state, "hold/" .. step.seat, worker.now + 1
-  must(seats:put(hold, "anyone", { ttl = 1 }))
+  must(seats:put(hold, "anyone", { ttl = "1ms" }))
   must(seats:put(hold, "buyer", { keep_ttl = true }))
   local result = {}
   local done, message, code = store:transaction(function(tx)

@@ -74,7 +74,8 @@ end
 function World:set(tbl, name, key, text, ttl)
   support.now = support.now + 1
   self.rows[name][key] = text and { text = text, deadline = ttl and support.now + ttl }
-  if text then assert(tbl:put(key, text, { ttl = ttl })) else assert(tbl:delete(key)) end
+  local options = { ttl = ttl and ttl .. "ms" }
+  if text then assert(tbl:put(key, text, options)) else assert(tbl:delete(key)) end
 end
 
 --- Every function succeeds on this order.
@@ -99,7 +100,8 @@ local function transact(self, tables, count)
       local name, key, text, ttl = draw_write(self, World.INPUTS[i])
       local tbl = tables[name]
       self.rows[name][key] = text and { text = text, deadline = ttl and support.now + ttl }
-      if text then tx:put(tbl, key, text, { ttl = ttl }) else tx:delete(tbl, key) end
+      local options = { ttl = ttl and ttl .. "ms" }
+      if text then tx:put(tbl, key, text, options) else tx:delete(tbl, key) end
     end
   end))
 end
