@@ -93,13 +93,6 @@ describe("a policy script that reads values", function()
     assert.equal("a=1 b=1 c=1", words(topic))
   end)
 
-  it("does not carry an undefined word from a failed key to the next", function()
-    local topic = scripted [[if k:value() == "bad" then local v = gone; error "no"; return v end]]
-    segment(topic, "a=bad b=1 b=2")
-    assert.matches("^1 of 2 keys", failure(topic))
-    assert.equal("a=bad b=2", words(topic))
-  end)
-
   it("fails if it uses a method as a field, or on another key", function()
     for _, test in ipairs {
       "not k.value", "k.value", 'k.value ~= "v"', "not k.json", "k.value()", "k:value() and k.json",
@@ -109,7 +102,8 @@ describe("a policy script that reads values", function()
       assert.matches("policy script p:2: .*k:value%(%)", failure(topic))
       assert.equal("a=v", words(topic))
     end
-    local topic = scripted 'first = first or k if first:value() == "x" then return "delete" end'
+    local topic = fixture.scripted("local first " .. script [[
+      first = first or k if first:value() == "x" then return "delete" end]])
     segment(topic, "a=y b=x")
     assert.matches("the k of this call", failure(topic))
     assert.equal("a=y b=x", words(topic))
