@@ -4,6 +4,7 @@ local check = require "sediment.base.check"
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
 local job_script = require "sediment.job.script"
+local mistakes = require "sediment.base.mistakes"
 local transient = require "sediment.base.transient"
 local unicode = require "sediment.base.unicode"
 
@@ -200,9 +201,10 @@ function Shipment:send()
     return true
   end
   if run.host.should_stop() and not is_unclear then return false end
-  self.has_failed, run.hook_failed, run.has_lasting_failure = true, true, is_unclear
+  local is_lasting = is_unclear or mistakes.is(failure)
+  self.has_failed, run.hook_failed, run.has_lasting_failure = true, true, is_lasting
   local message = describe(self, failure)
-  return errors.fail("script", is_unclear and message or transient.note(message))
+  return errors.fail("script", is_lasting and message or transient.note(message))
 end
 
 return Shipment
