@@ -5,14 +5,14 @@ local support = require "support"
 
 local HOUR, KEYS = 3600000, 25
 local CODECS = { "none", "gzip", "snappy", "lz4", "zstd" }
-local RULE = [[return { key = function(k)
+local RULE = [[local calls = 0 return { key = function(k)
   local row = k:json()
   if row and row.n %% 3 == 0 then return "delete", %s end
   if row then return "keep", %d end
 end, %s }]]
 local SEGMENT_RULES = {
   'segment = function(s) if s.base_offset < 10 then return "keep" end end',
-  'segment = function() calls = (calls or 0) + 1; if calls < 3 then return "delete" end end',
+  'segment = function() calls = calls + 1; if calls < 3 then return "delete" end end',
 }
 
 local function is_deleted(row) return row.n and row.n % 3 == 0 end
