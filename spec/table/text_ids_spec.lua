@@ -1,4 +1,6 @@
--- The warning about a read that finds nothing, because it passes a number as text.
+-- A call that would find nothing, because it passes a number as text, is a usage error.
+local commands = require "commands"
+local scripts = require "scripts"
 local support = require "support"
 
 local function size(iterator)
@@ -16,9 +18,10 @@ describe("a number that a reader passes as text", function()
     return support.open(path, { scheduler = scheduler, readonly = is_readonly })
   end
 
-  local function assert_one_warning()
-    assert.equal(1, #lines)
-    assert.matches("warning: topic 't'.*tonumber", lines[1])
+  local function assert_raises(f, ...)
+    local ok, message = pcall(f, ...)
+    assert.is_false(ok)
+    assert.matches("has the .*tonumber", message)
   end
 
   before_each(function()
@@ -66,32 +69,29 @@ describe("a number that a reader passes as text", function()
     }
 
     for name, read in pairs(READS) do
-      it("warns once: " .. name, function()
+      it("raises: " .. name, function()
         local tbl = fill({ 7, "1" }, { 8, "red", 5 }, { -1.5, "2", 3 })
-        assert.is_nil((read(tbl)))
-        assert.is_nil((read(tbl)))
-        assert.is_nil(tbl:get { "8", "red", 5 })
-        assert_one_warning()
+        assert_raises(read, tbl)
+        assert_raises(read, tbl)
+        assert.same({}, lines)
       end)
 
-      it("does not warn if the keys are text: " .. name, function()
-        read(fill({ "6", "1" }, { "7", "2" }, { "-1.5", "2", "4" }))
-        assert.same({}, lines)
+      it("does not raise if the keys are text: " .. name, function()
+        assert.is_true((pcall(read, fill({ "6", "1" }, { "7", "2" }, { "-1.5", "2", "4" }))))
       end)
     end
 
     for name, options in pairs { memory = {}, unordered = { shared = true } } do
       for _, method in ipairs { "get", "pairs" } do
-        it(("warns in a read-only table: %s, %s"):format(name, method), function()
+        it(("raises in a read-only table: %s, %s"):format(name, method), function()
           fill { 7, "1" }
           options.key_format = "tuple"
-          assert.is_nil(READS[method](assert(open_store(true):table("t", options))))
-          assert_one_warning()
+          assert_raises(READS[method], assert(open_store(true):table("t", options)))
         end)
       end
     end
 
-    it("does not warn unless the number would have found a key", function()
+    it("does not raise unless the number would have found a key", function()
       local tbl = fill({ 7, "1" }, { 8, "1" }, { "8", "1" }, { "85", "1" })
       assert.equal(1, size(tbl:range { prefix = { "8" } }))
       for _, part in ipairs { 9, "9", "seven", "", "nan", "1e999" } do
@@ -103,9 +103,42 @@ describe("a number that a reader passes as text", function()
       assert.same({}, lines)
     end)
 
+    for name, delete in pairs {
+      ["on a table"] = function(tbl, key) return tbl:delete(key) end,
+      ["in a transaction"] = function(tbl, key)
+        return store:transaction(function(tx) tx:delete(tbl, key) end)
+      end,
+    } do
+      it("deletes nothing " .. name, function()
+        local tbl = fill({ 8 }, { "8" })
+        assert(store:topic "t":append(require("sediment.format.tuple").bytes { 7 }, "v"))
+        assert_raises(delete, tbl, { "7" })
+        assert.equal(3, store:topic "t":latest())
+        assert(delete(tbl, { "8" }) and delete(tbl, { "9" }))
+        assert.same({ 2, "v" }, { tbl:count(), (tbl:get { 8 }) })
+      end)
+    end
+
+    it("does not raise once the key has expired or was deleted", function()
+      local tbl = fill { 8, 1 }
+      assert(tbl:put({ 7, 1 }, "v", { ttl = "1s" }) and tbl:delete { 8, 1 })
+      support.now = support.now + 1000
+      for _, id in ipairs { "7", "8" } do
+        assert.is_nil(tbl:get { id, 1 })
+        assert.equal(0, size(tbl:range { prefix = { id } }))
+      end
+    end)
+
+    it("does not raise after the last page of keys of both types", function()
+      local tbl = fill({ 90 }, { "85" })
+      assert.equal(0, size(tbl:range { after = { "85" } }))
+      assert(tbl:delete { 90 } and tbl:delete { "85" } and tbl:put({ "8944000000000000011" }, "v"))
+      assert.equal(0, size(tbl:range { after = { "85" } }))
+    end)
+
     it("does not raise if the loop outlives its table", function()
       local tbl = fill { 7, "1" }
-      local iterator = tbl:range { prefix = { "7" } }
+      local iterator = tbl:range { prefix = { "8" } }
       assert.is_nil((iterator()))
       tbl:close()
       assert.is_nil((iterator()))
@@ -124,19 +157,13 @@ describe("a number that a reader passes as text", function()
       return assert(open_store(true):table("t", OPTIONS))
     end
 
-    it("warns once in lookup", function()
+    it("raises in lookup and count", function()
       local tbl = fill("7", "[8,9]")
-      assert.same({ 0, 0 }, { size(tbl:lookup("of", "8")), size(tbl:lookup("of", "7")) })
-      assert_one_warning()
-      assert.matches("index 'of'", lines[1])
+      assert_raises(tbl.lookup, tbl, "of", "8")
+      assert_raises(tbl.count, tbl, "of", "7")
     end)
 
-    it("warns in count", function()
-      assert.equal(0, fill "7":count("of", "7"))
-      assert_one_warning()
-    end)
-
-    it("does not warn unless the number would have found a key", function()
+    it("does not raise unless the number would have found a key", function()
       local tbl = fill('"7"', "8", '"8"', "9007199254740992")
       for _, id in ipairs { "6", 7, "seven", "nan", "9007199254740993" } do
         assert.equal(0, tbl:count("of", id))
@@ -145,32 +172,58 @@ describe("a number that a reader passes as text", function()
     end)
   end)
 
-  for name, read in pairs {
-    tuple = function(tables) return tables.by_parts:range { prefix = { "7" } }() end,
-    index = function(tables) return tables.indexed:lookup("of", "7")() end,
-  } do
-    it("warns in an exactly-once job: " .. name, function()
+  describe("in an exactly-once job", function()
+    local function run(on_record)
       store:close()
       store = support.open(path)
-      local stderr = io.stderr
-      finally(function() io.stderr = stderr end) -- luacheck: ignore 122
-      io.stderr = { write = function(_, line) lines[#lines + 1] = line end } -- luacheck: ignore 122
       assert(assert(store:kv("t", { key_format = "tuple" })):put({ 7 }, "7"))
       assert(store:topic("input", {}):append("k", "v"))
-      local tables, found = {}, "not called"
+      local tables, results = {}, nil
       local job = assert(store:job {
         group = "g", topics = { "input" }, exactly_once = true,
         init = function(_, own)
           tables.by_parts = assert(own:kv("t", { key_format = "tuple" }))
-          local index = { of = function(value) return tonumber(value) end }
+          local index = { of = function(value) return tonumber(value) or value:sub(2) end }
           tables.indexed = assert(own:table("t", { index = index }))
         end,
-        on_record = function() found = read(tables) end,
+        on_record = function() results = { pcall(on_record, tables) } end,
       })
       assert(job:wait())
       job:close()
-      assert.is_nil(found)
-      assert_one_warning()
+      return results[1], results[2]
+    end
+
+    for name, call in pairs {
+      range = function(tables) return tables.by_parts:range { prefix = { "7" } }() end,
+      delete = function(tables) return tables.by_parts:delete { "7" } end,
+      lookup = function(tables) return tables.indexed:lookup("of", "7")() end,
+      count = function(tables) return tables.indexed:count("of", "7") end,
+    } do
+      it("raises in " .. name, function()
+        local ok, message = run(call)
+        assert.is_false(ok)
+        assert.matches("tonumber", message)
+      end)
+    end
+
+    it("finds text that the job has not committed yet", function()
+      assert.same({ true, 2 }, { run(function(tables)
+        assert(tables.indexed:put("k", "'7"))
+        return tables.indexed:count("of", "7") + size(tables.indexed:lookup("of", "7"))
+      end) })
     end)
-  end
+  end)
+
+  it("fails the commands delete and dump", function()
+    local directory, own = commands.begin()
+    local tbl = assert(own:kv("t", { key_format = "tuple" }))
+    assert(tbl:put({ 7 }, "v"))
+    for command, word in pairs { delete = '["7"]', dump = '--prefix=["7"]' } do
+      local _, errors, status =
+        scripts.sediment(directory, command, "t", word, "--key-format=tuple", "--store=store")
+      assert.equal(2, status)
+      assert.matches("[7] exists; write its numbers without quotes", errors, 1, true)
+    end
+    assert.equal("v", tbl:get { 7 })
+  end)
 end)

@@ -1,14 +1,14 @@
--- Warns when a read of a tuple finds nothing because it has passed a number as text, such as the id
--- "7" from a URL. The read is repeated with numbers, and only a key that this finds is reported.
-local ordered = require "sediment.table.shared.ordered"
-local range = require "sediment.table.shared.range"
+-- Rejects a read of a tuple that finds nothing because it has passed a number as text, such as the
+-- id "7" from a URL. The read is repeated with numbers, and fails only if that finds a key.
+local check = require "sediment.base.check"
+local probes = require "sediment.table.values.probes"
 local tuple = require "sediment.format.tuple"
-local warnings = require "sediment.table.rules.warnings"
+local usage = require "sediment.base.usage"
 
 local text_ids = {}
 
-local WARNING = 'a read found nothing, because it passed text such as "7" for a part of the key '
-  .. "that is a number; convert the text with tonumber"
+local PROBLEM = "'%s' has the key %s, in which a part is a number, but the call has passed that "
+  .. "part as text; convert the text with tonumber"
 local BOUNDS = { "prefix", "from", "to", "after" }
 -- Any of the parts may rightly be text, so each one doubles the combinations to try.
 local POSITIONS_MAX = 6
@@ -45,75 +45,92 @@ local function combinations(positions)
   return all
 end
 
-local function with_numbers(keys, positions)
-  local converted = {}
-  for name, bytes in pairs(keys) do
-    local parts = tuple.split(bytes)
-    for _, i in ipairs(positions) do
-      local number = parts[i] and tuple.spelled_number(parts[i])
-      if number then parts[i] = tuple.part(number) end
-    end
-    converted[name] = table.concat(parts)
-  end
-  return converted
-end
-
--- Text sorts after the numbers, so a range from a number can also reach keys that are text.
-local function has_numbers(bytes, positions)
+local function with_numbers(bytes, positions)
   local parts = tuple.split(bytes)
   for _, i in ipairs(positions) do
-    if not tuple.is_number(parts[i]) then return false end
+    local number = parts[i] and tuple.spelled_number(parts[i])
+    if number then parts[i] = tuple.part(number) end
+  end
+  return table.concat(parts)
+end
+
+--- The keys that a key may have been meant as. Most keys have none.
+---@param bytes string
+---@return string[]
+function text_ids.variants(bytes)
+  local variants = {}
+  if not tuple.may_spell_number(bytes) then return variants end
+  for i, positions in ipairs(combinations(text_positions { bytes })) do
+    variants[i] = with_numbers(bytes, positions)
+  end
+  return variants
+end
+
+-- A range from a number can also reach keys that are text, or long digits that sort as numbers.
+local function has_numbers(bytes, positions)
+  local parts = tuple.parts(bytes)
+  for _, i in ipairs(positions) do
+    if type(parts[i]) ~= "number" then return false end
   end
   return true
 end
 
-local function warn_if_found(tbl, keys, find)
-  for _, positions in ipairs(combinations(text_positions(keys))) do
-    local found = find(tbl, with_numbers(keys, positions))
-    if found and has_numbers(found, positions) then
-      warnings.log(tbl, WARNING)
-      return true
-    end
+---@param name string the table's
+---@param bytes string the key that was meant
+---@return string
+function text_ids.problem(name, bytes)
+  return PROBLEM:format(name, tuple.text(bytes) or check.shown(bytes))
+end
+
+--- Returns a key of the table that is the same as this one, but for numbers in the place of text.
+---@param tbl table of stored keys, or a job's
+---@param bytes string
+---@return string?
+function text_ids.find_key(tbl, bytes)
+  for _, variant in ipairs(text_ids.variants(bytes)) do
+    if probes.has(tbl, variant) then return variant end
   end
-  return false
 end
-
-local has_warned = setmetatable({}, { __mode = "k" })
-
--- The searches use the table's internals, so they make no request to a cluster, and add no
--- condition to a transaction or a job. Their failure must not change the result of the read.
-local function check(given, keys, find)
-  local tbl = given.real or given
-  if has_warned[tbl] then return end
-  local ok, is_found = pcall(warn_if_found, tbl, keys, find)
-  if ok and is_found then has_warned[tbl] = true end
-end
-
-local function find_key(tbl, keys) return tbl.holds(tbl, keys.key) and keys.key end
 
 --- Call when a table has no such key.
 ---@param tbl table of stored keys, or a job's
 ---@param bytes string
-function text_ids.check_key(tbl, bytes) check(tbl, { key = bytes }, find_key) end
-
-local function find_first(tbl, bounds)
-  if not tbl.ordered then return (tbl.iterate(tbl, bounds.prefix)()) end
-  return range.keys(tbl, ordered.bounds(bounds))()
+function text_ids.check_key(tbl, bytes)
+  local meant = text_ids.find_key(tbl, bytes)
+  if meant then usage.raise(text_ids.problem(tbl.name, meant)) end
 end
 
-local function find_last(tbl, bounds)
-  bounds.reverse = true
-  return find_first(tbl, bounds)
+--- Call before a key is deleted. A deletion reads nothing, unless the key may be the wrong one.
+---@param tbl table of stored keys, or a job's
+---@param bytes string
+---@param is_live fun(): any reads the key as the deletion's caller would
+function text_ids.check_deletion(tbl, bytes, is_live)
+  if not text_ids.variants(bytes)[1] then return end
+  probes.update(tbl)
+  local meant = text_ids.find_key(tbl, bytes)
+  if meant and not is_live() then usage.raise(text_ids.problem(tbl.name, meant)) end
 end
 
 --- Call when an iteration has found no key.
 ---@param tbl table of stored keys, or a job's
----@param options? sediment.range_options with stored keys as bounds
+---@param options sediment.range_options with stored keys as bounds
 function text_ids.check_range(tbl, options)
-  if not options or options.limit == 0 then return end
-  local bounds = {}
-  for _, name in ipairs(BOUNDS) do bounds[name] = options[name] or nil end
-  check(tbl, bounds, options.reverse and find_last or find_first)
+  if options.limit == 0 then return end
+  local given = {}
+  for _, name in ipairs(BOUNDS) do given[name] = options[name] or nil end
+  local all_positions = text_positions(given)
+  if not all_positions[1] then return end
+  local is_last_page = given.after and probes.has(tbl, given.after)
+  if is_last_page then return end
+
+  for _, positions in ipairs(combinations(all_positions)) do
+    local bounds = { reverse = options.reverse }
+    for name, bytes in pairs(given) do bounds[name] = with_numbers(bytes, positions) end
+    local found = probes.first(tbl, bounds)
+    if found and has_numbers(found, positions) then
+      usage.raise(text_ids.problem(tbl.name, found))
+    end
+  end
 end
 
 return text_ids

@@ -163,14 +163,16 @@ function View:refresh()
   end
 end
 
----@param name? string an index
----@param place? any
----@return integer
-function View:count(name, place)
-  local count
+-- The table's public methods would judge a place without the job's writes. They only report that
+-- there is no such index.
+local function has_index(tbl, name) return tbl.indexes and tbl.indexes[name] end
+
+local function count_at(self, name, place)
+  local tbl, count = self.tbl, nil
+  local count_stored = has_index(tbl, name) and tbl.count_group or tbl.count
   self:refresh()
   repeat
-    self.is_disturbed, count = false, self.tbl:count(name, place)
+    self.is_disturbed, count = false, count_stored(tbl, name, place)
     self:refresh()
   until not self.is_disturbed
   if name == nil then return count + self.gain end
@@ -207,7 +209,9 @@ end
 local function members_of(self, name, place)
   local groups = self.members[name] or {}
   if groups[place] then return groups[place] end
-  local members = IndexLookup.new(self.tbl:lookup(name, place))
+  local tbl = self.tbl
+  local lookup_stored = has_index(tbl, name) and tbl.iterate_group or tbl.lookup
+  local members = IndexLookup.new(lookup_stored(tbl, name, place))
   for key in pairs((assert(table_index.at(self.added, name, place)))) do members:add(key, true) end
   -- Without a cursor, nothing would add the keys of other writers.
   if self.cursor and place ~= nil and place == place then
@@ -216,10 +220,7 @@ local function members_of(self, name, place)
   return members
 end
 
----@param name string
----@param place any
----@return fun(): string?, any
-function View:lookup(name, place)
+local function lookup(self, name, place)
   self:refresh()
   local keys = members_of(self, name, place):iterator(function(key)
     return index_keys.has(place_of(self, name, key), place)
@@ -232,6 +233,25 @@ function View:lookup(name, place)
     end
     return nil
   end
+end
+
+---@param name? string an index
+---@param place? any
+---@return integer
+function View:count(name, place)
+  local count = count_at(self, name, place)
+  if name and count == 0 then index_keys.check_missed(name, place, lookup, self) end
+  return count
+end
+
+---@param name string
+---@param place any
+---@return fun(): string?, any
+function View:lookup(name, place)
+  local iterate = lookup(self, name, place)
+  local is_missed = type(place) == "string" and tonumber(place) and count_at(self, name, place) == 0
+  if is_missed then index_keys.check_missed(name, place, lookup, self) end
+  return iterate
 end
 
 return View

@@ -71,7 +71,6 @@ function table_index.at(indexes, name, place)
   local index = indexes[name]
   local group = index.groups[place]
   if group then return group, index.sizes[place] or 0 end
-  index_keys.check_missed(index, place)
   return NONE, 0
 end
 

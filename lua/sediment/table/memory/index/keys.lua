@@ -4,6 +4,7 @@
 -- the original ones, if Lua has rounded a JSON integer.
 local marks = require "sediment.serde.json.marks"
 local rounding = require "sediment.table.values.rounding"
+local usage = require "sediment.base.usage"
 
 local index_keys = {}
 
@@ -11,8 +12,8 @@ local Several = {} -- the metatable of a set of places
 local EXACT, NONE = 2 ^ 53, {}
 local ROUNDED = "index '%s' was given a number that may be a rounded integer, so it can confuse "
   .. "nearby ids; use the id's digits as a string"
-local TEXT_ID = "a read of index '%s' found nothing, because it passed text such as \"7\" for an "
-  .. "index key that is a number; convert the text with tonumber"
+local TEXT_ID = "index '%s' has the number %s, but the call has passed it as text; convert the "
+  .. "text with tonumber"
 
 local function is_large(key)
   if type(key) ~= "number" then return false end
@@ -75,14 +76,16 @@ function index_keys.stored(index, key, value)
   return places
 end
 
---- Call when a place has no key. Warns if it is the text of a number that has some.
----@param index sediment.table.index
+--- Call when a read has found no key at a place. Raises if that is the text of a number at which
+--- the same read finds one.
+---@param name string the index's
 ---@param place any
-function index_keys.check_missed(index, place)
+---@param lookup fun(reader: any, name: string, place: any): function
+---@param reader any
+function index_keys.check_missed(name, place, lookup, reader)
   local number = type(place) == "string" and tonumber(place)
-  if number and index.groups[number] and not is_large(number) then
-    index.warn(TEXT_ID:format(index.name))
-  end
+  if not number or number ~= number or is_large(number) then return end
+  if lookup(reader, name, number)() then usage.raise(TEXT_ID:format(name, number)) end
 end
 
 local function is_several(places) return getmetatable(places) == Several end
