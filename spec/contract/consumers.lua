@@ -456,3 +456,55 @@ it("log such deleted records once, even if a loop finds none after them", functi
     end
   end))
 end)
+
+describe("a loop with commit_every that was left early", function()
+  local consumer, name, store
+
+  local function offsets(options)
+    local list = {}
+    for record in consumer:records(options) do list[#list + 1] = record.offset end
+    return list
+  end
+
+  local function fail_at(offset, reuse)
+    assert.is_false((pcall(function()
+      for record in consumer:records { commit_every = 1000, reuse = reuse } do
+        if record.offset == 0 then assert(consumer:commit()) end
+        assert(record.offset ~= offset)
+      end
+    end)))
+  end
+
+  before_each(function()
+    local topic
+    topic, store, name = contract.topic { partitions = 1 }
+    local batch = {}
+    for i = 1, 300 do batch[i] = { key = "k", value = "v" } end
+    assert(topic:append_batch(batch))
+    consumer = assert(store:consumer { topics = { name }, group = contract.fresh "g" })
+  end)
+  after_each(function() consumer:close() end)
+
+  for _, reuse in ipairs { false, true } do
+    it("fails every further loop until a seek; reuse is " .. tostring(reuse), function()
+      fail_at(298, reuse)
+      assert.matches("call consumer:commit%(%).* or seek", raised(offsets, { commit_every = 1 }))
+      assert.matches("has not ended", raised(offsets))
+      assert.equal(1, (consumer:committed(name)))
+      assert(consumer:seek(name, 0, 298))
+      assert.same({ 298, 299 }, offsets { commit_every = 1 })
+      assert.same({}, offsets { commit_every = 1 })
+    end)
+  end
+
+  it("continues after a commit", function()
+    fail_at(298)
+    assert(consumer:commit())
+    assert.same({ 299 }, offsets { commit_every = 1 })
+  end)
+
+  it("is no obstacle without that option", function()
+    assert.equal(0, consumer:records()().offset)
+    assert.equal(299, #offsets { commit_every = 100 })
+  end)
+end)

@@ -48,7 +48,7 @@ if compiled.ffi then open_lease = new_open_compiled(compiled.ffi) end
 return function(every, timeout_ms, of)
   local record, next_fields = {}, nothing ---@type table, function
   local lease, argument, place, topic, partition
-  local read, life, run = of.read, of.life, nil
+  local read, life, loop, run = of.read, of.life, of.loop, nil
 
   of.read = function(wait_ms, max)
     local list, second, code = read(wait_ms, max, true)
@@ -58,6 +58,7 @@ return function(every, timeout_ms, of)
   local next_table, count_returned = iterator(every, timeout_ms, of)
 
   local function read_on()
+    loop.is_in_body = false
     of.check_open()
     if lease then
       local count = lease:stop()
@@ -82,6 +83,7 @@ return function(every, timeout_ms, of)
     local offset, timestamp, key, value, headers = next_fields(argument)
     if not offset then return read_on() end
     place.position = offset + 1
+    loop.is_in_body = true
     record.topic = topic
     record.partition = partition
     record.offset = offset

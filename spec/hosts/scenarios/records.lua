@@ -220,15 +220,18 @@ end
 function scenarios.shared_commits(store, topic, name)
   for i = 1, 3 do topic:append(i, "v") end
   local consumer, is_released = assert(store:consumer { group = name, topics = { name } }), false
+  local second = consumer:records { commit_every = 1 }
   local handled = start(function()
     consumer:records { commit_every = 1 }()
     eventually(function() return is_released end)
   end)
   eventually(function() return consumer:position(name) == 1 end)
-  assert(select(2, pcall(consumer:records { commit_every = 1 })):find "another coroutine")
+  assert(select(2, pcall(second)):find "another coroutine")
+  assert(select(2, pcall(consumer.records, consumer)):find "has not ended")
   equal(nil, consumer:committed(name))
   is_released = true
   handled()
+  assert(consumer:commit())
   equal(1, consumer:records { commit_every = 1 }().offset)
 end
 

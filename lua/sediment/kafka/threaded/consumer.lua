@@ -5,6 +5,7 @@ local claims = require "sediment.consumer.claims"
 local consumer_options = require "sediment.consumer.options"
 local formatted = require "sediment.consumer.formatted"
 local iterator = require "sediment.consumer.iterator"
+local loops = require "sediment.consumer.loops"
 local record_formats = require "sediment.format.records"
 local reuse = require "sediment.consumer.reuse"
 local Feed = require "sediment.kafka.consumer.feed"
@@ -125,13 +126,22 @@ local function records(self, options)
   local iterate = (options and options.reuse and reuse or iterator)(every, timeout_ms, {
     life = {}, check_open = function() check_open(self) end, read = function(wait_ms) return poll(self, 1, wait_ms) end,
     commit = function() return ask(self, "commit") end, refresh = function() return ask(self, "assignment") end,
-    follows = options and options.follow,
+    follows = options and options.follow, loop = loops.begin(self.backend, every),
     await_rebalance = function() return ask(self, "await_rebalance") end,
   })
   return iterate
 end
 
 Consumer.records = checked("records", records)
+
+Consumer.commit = checked("commit", function(self, ...)
+  loops.note_commit(self.backend)
+  return ask(self, "commit", ...)
+end)
+
+Consumer.seek = checked("seek", function(self, ...)
+  return loops.note_seek(self.backend, ask(self, "seek", ...))
+end)
 
 -- It is gone for us in any case.
 function Consumer:close()
