@@ -75,9 +75,14 @@ local function describe_fixture(archive, boot)
       schema = "1",
       decode = function(value) return { price = tonumber(value) } end,
     }))
-    assert.equal("snapshot", prices:stats().origin)
+    -- The function that wrote it added `saved`. From format 6 on, its digest shows the difference.
+    local has_digest = tonumber(archive:match "^format%-(%d+)") >= 6
+    local note = has_digest and prices:stats().note
+    assert.equal(has_digest and "log" or "snapshot", prices:stats().origin)
+    assert(not has_digest or note:find "another schema: decoded=%x+ 1,", note)
     assert.equal(3, prices:count())
-    assert.same({ price = 10, saved = { true, 0.5, "text" } }, prices:get "p2")
+    local saved = not has_digest and { true, 0.5, "text" } or nil
+    assert.same({ price = 10, saved = saved }, prices:get "p2")
     assert.same({ price = 13 }, prices:get "buffered")
     assert.same({ 9, 1699999940000 }, { select(2, prices:entry "p2") })
     assert(prices:close())

@@ -3,6 +3,7 @@ local core = require "sediment.core"
 local support = require "support"
 local disk = require "disk"
 local of = require "state"
+local scripts = require "scripts"
 
 local raised, purge, contents, listener, put = support.raised, support.purge, of.contents, of.listener, of.put
 local function number(value) return tonumber(value) end
@@ -49,6 +50,43 @@ describe("the snapshot of a state table", function()
     decoded = {}
     assert.equal("a=1 b=3", contents(open(options)))
     assert.same({ "b" }, decoded)
+  end)
+
+  describe("with a decode function", function()
+    local DECODE = "local unit = ... return function(v) "
+      .. "return (function() return { price = v * %s, a = 'x', b = true, c = 0.5, d = %s } end)() end"
+
+    -- Each process of LuaJIT orders the fields of a constructor differently.
+    local function run(factor, constant)
+      local program = ([[
+        local store = assert(require("sediment").open(%q))
+        local prices = assert(store:table("t", { snapshot = true, decode = load(%q)() }))
+        io.write(prices:stats().origin, " ", prices:get "a".price, " ", prices:get "a".d)
+        assert(prices:close() and store:close())]]):format(path, DECODE:format(factor, constant))
+      local directory = support.foreign()
+      disk.write(directory .. "app.lua", program)
+      return scripts.run(directory, directory .. "app.lua")
+    end
+
+    it("is used until that function's code changes", function()
+      put(topic, "a=3")
+      assert.equal("log 3 1", (run(1, 1)))
+      for _ = 1, 4 do assert.equal("snapshot 3 1", (run(1, 1))) end
+      assert.equal("log 300 1", (run(100, 1)))
+      assert.equal("log 300 2", (run(100, 2)))
+      assert.equal("snapshot 300 2", (run(100, 2)))
+    end)
+
+    it("is used after that function has been compiled", function()
+      local function decode(value)
+        local sum = 0
+        for _ = 1, 1000 do sum = sum + value end
+        return sum
+      end
+      put(topic, "a=3 b=4")
+      leave { decode = decode }
+      assert.equal("snapshot", open { decode = decode }:stats().origin)
+    end)
   end)
 
   it("leaves a key where it is until somebody asks for it", function()
@@ -154,28 +192,31 @@ describe("the snapshot of a state table", function()
       {}, { 1, 2, 3 }, { { {} } },
       { [1] = "a", [3] = "c", x = 1, [0.5] = 2, [true] = 3, [-1] = { y = {} }, [""] = "" }, { n = 0, 1, nil, 3 },
     }
+    local function returning(value) return function() return assert(value) end end
     put(topic, "a=1 b=1")
-    leave { decode = function() return values end }
-    local state = open { decode = error }
+    leave { decode = returning(values) }
+    local state = open { decode = returning() }
     assert.same(values, state:get "a")
     assert.equal(state:get "a", state:get "a")
     assert.are_not.equal(state:get "a", state:get "b")
-    leave { snapshot = "nan", decode = function() return { nan = 0 / 0, zero = -0.0 } end }
-    local odd = open({ snapshot = "nan", decode = error }):get "a"
+    leave { snapshot = "nan", decode = returning { nan = 0 / 0, zero = -0.0 } }
+    local odd = open({ snapshot = "nan", decode = returning() }):get "a"
     assert.is_true(odd.nan ~= odd.nan)
     assert.equal(-1 / 0, 1 / odd.zero)
     if not math.type then return end
-    leave { snapshot = "kinds", decode = function() return { 1, 1.0, math.maxinteger, math.mininteger, 2.0 ^ 53 } end }
-    for i, value in ipairs(open({ snapshot = "kinds", decode = error }):get "a") do
+    leave { snapshot = "kinds", decode = returning { 1, 1.0, math.maxinteger, math.mininteger, 2.0 ^ 53 } }
+    for i, value in ipairs(open({ snapshot = "kinds", decode = returning() }):get "a") do
       assert.equal(({ "integer", "float", "integer", "integer", "float" })[i], math.type(value))
     end
   end)
 
   it("holds false, which is a value", function()
     put(topic, "a=1 b=1")
-    leave { decode = function(_, key) return key == "b" end }
-    local options, heard = listener { decode = function(_, key) return key == "b" end }
+    local function is_b(_, key) return key == "b" end
+    leave { decode = is_b }
+    local options, heard = listener { decode = is_b }
     local state = open(options)
+    assert.equal("snapshot", state:stats().origin)
     assert.equal(false, state:get "a")
     assert.equal(2, state:count())
     assert.matches("a:nil>false", heard())
@@ -440,7 +481,7 @@ describe("the snapshot of a state table", function()
     assert.equal("snapshot", store:table(name, { snapshot = ("s"):rep(64) }):stats().origin)
   end)
 
-  it("is written by the one Lua and read by the other", function()
+  it("is written by the one Lua and read by the other, unless a function of Lua has decoded it", function()
     local other = disk.lua() == "lua5.4" and "luajit" or "lua5.4"
     local text = [[
       local sediment = require "sediment"
@@ -449,6 +490,9 @@ describe("the snapshot of a state table", function()
       local state = assert(store:table("t", { snapshot = true, decode = decode }))
       local a = state:get "a"
       io.write(state:stats().origin, " ", tostring(a.number == 24), " ", tostring(a.half == 12), " ", #a.list)
+      state:close()
+      state = assert(store:table("t", { snapshot = "numbers", decode = tonumber }))
+      io.write(" ", state:stats().origin, " ", state:get "a")
       state:close()
       store:close()]]
     disk.write(path .. "/../other.lua", text)
@@ -460,9 +504,9 @@ describe("the snapshot of a state table", function()
       p:close()
       return output
     end
-    assert.equal("log true true 3", run(disk.lua()))
-    assert.equal("snapshot true true 3", run(other))
-    assert.equal("snapshot true true 3", run(disk.lua()))
+    assert.equal("log true true 3 log 24", run(disk.lua()))
+    assert.equal("log true true 3 snapshot 24", run(other))
+    assert.equal("snapshot true true 3 snapshot 24", run(other))
   end)
 
   it("checks its options", function()

@@ -2,6 +2,7 @@
 local lazy = require "sediment.base.lazy"
 
 local check = require "sediment.base.check"
+local code_digest = lazy.require "sediment.base.code_digest"
 local described_log = lazy.require "sediment.table.values.described_log"
 local format = require "sediment.format"
 local keyed = require "sediment.table.values.key_format"
@@ -41,7 +42,10 @@ end
 function formats.tag(given)
   local keys, values, words = named(given.key_format), named(given.format), {}
   if values then words[1] = values == "json" and "json-text" or "value=" .. values end
-  if given.decode then words[#words + 1] = "decoded" end
+  if given.decode then
+    local digest = given.snapshot and code_digest(given.decode) or "0" -- C has no code to compare.
+    words[#words + 1] = "decoded=" .. digest
+  end
   if not words[1] then words[1] = "plain" end
   if keys then table.insert(words, 1, "key=" .. keys) end
   return table.concat(words, ",")

@@ -118,13 +118,20 @@ local function obstacle_in(self, p, position, checked, start)
   if action == "missed" then return log_function(self, "overtaken")(checked, bounds.purge_floor), "resync" end
 end
 
+-- A snapshot of format 5 has no digest of `decode`. It is used if the program has a `schema`, or a `decode` of C.
+local function is_vouched_for(saved_schema, schema)
+  local tag, digest, version = schema:match "^(%S*decoded)=(%x+) (.*)$"
+  if not tag or saved_schema ~= tag .. " " .. version then return false end
+  return version ~= "" or digest == "0"
+end
+
 -- The same of the whole snapshot.
 local function obstacle(self, saved, partitions)
   local sealed, count = saved:head()
   local schema, why, code = log_function(self, "unseal")(self, saved, (select(2, saved_versions.split(sealed))))
   if not schema then return why, code end
   self.has_lossy_values = self.encode and schema:find "^json " ~= nil       -- An earlier release saved them decoded.
-  if schema:gsub("^json ", "json-text ") ~= self.schema then
+  if schema:gsub("^json ", "json-text ") ~= self.schema and not is_vouched_for(schema, self.schema) then
     return "has another schema: " .. schema:sub(1, 80) .. ", and not " .. self.schema:sub(1, 80), "unsupported"
   end
   if count > partitions then return "has more partitions than the topic", "corrupt" end
@@ -139,7 +146,8 @@ end
 
 local function go_on_from(self, saved)
   local sealed, partitions, count = saved:head()
-  self.saved, self.live, self.origin, self.unsaved = saved, count, "snapshot", false
+  local has_older_schema = sealed:sub(-#self.schema) ~= self.schema
+  self.saved, self.live, self.origin, self.unsaved = saved, count, "snapshot", has_older_schema
   for p = 0, partitions - 1 do self.positions[p], self.checked[p], self.starts[p] = saved:place(p) end
   local text = saved_versions.split(sealed)
   self.partitions = partitions
