@@ -30,9 +30,9 @@ describe("a policy script", function()
       ["has lines in its message"] = { "error('one\\ntwo', 0)", "one two" },
       ["says another word"] = { "return 'remove'", "it returned 'remove'" },
       ["says no word"] = { "return 3", "it returned 'number'" },
-      ["looks for files"] = { "return io.open('/etc/passwd')", "attempt to" },
-      ["looks for code"] = { "return require 'sediment'", "attempt to" },
-      ["catches errors"] = { "pcall(error)", "attempt to" },
+      ["looks for files"] = { "return io.open('/etc/passwd')", "'io' is not defined" },
+      ["looks for code"] = { "return require 'sediment'", "'require' is not defined" },
+      ["catches errors"] = { "pcall(error)", "'pcall' is not defined" },
     }
     for what, failure in pairs(FAILURES) do
       it("and " .. what .. " keeps everything, and is reported", function()
@@ -169,14 +169,11 @@ describe("a policy script", function()
       segment(topic, "a=1 b=1")
       for _ = 1, 3 do clean(topic) end                                 -- each run has a state of its own
       assert.is_nil(rawget(_G, "n"))
-      assert(store:policy("p", [[local names = {}
-        for name in pairs(_G or {}) do names[#names + 1] = name end
-        return { key = function()
-          string.format = nil
-          error(tostring(_G) .. tostring(os) .. tostring(debug) .. tostring(load) .. tostring(getmetatable), 0)
-        end }]]))
-      local _, message = topic:compact { force = true }
-      assert.truthy(message:find("nilnilnilnilnil", 1, true), message)
+      for name in ("_G os debug load getmetatable setmetatable unpack"):gmatch "%S+" do
+        assert(store:policy("p", "string.format = nil return { key = function() return " .. name .. " end }"))
+        local _, message = topic:compact { force = true }
+        assert.truthy(message:find("'" .. name .. "' is not defined", 1, true), message)
+      end
       assert.equal("x", string.format("%s", "x"))
     end)
   end)

@@ -385,7 +385,6 @@ describe("a policy script", function()
       for i = 1, 1000 do assert(many[i] == i - 1) end
       assert(math.floor(1.5) == 1 and math.max(1, 2) == 2 and math.huge > 1)
       assert(("session:17"):match("^session:(%d+)$") == "17" and ("a.b"):find(".", 1, true) == 2 and ("x").rep == nil)
-      assert(pcall == nil and setmetatable == nil and unpack == nil and load == nil)
       return { key = function() end }]]
     segment(topic, "a=1 a=2")
     clean(topic)

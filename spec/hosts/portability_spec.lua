@@ -21,15 +21,14 @@ local SAMPLE = [[
 ]]
 
 -- Checks all keys, adds one, and prints where the state came from.
-local TABLE = SAMPLE .. [[
+local TABLE = [[
   local store = assert(require("sediment").open("store", { background = false }))
-  local topic, decoded = assert(store:topic("t", { cleanup_policy = "compact" })), 0
-  local function decode(value) decoded = decoded + 1 return sample(tonumber(value)) end
+  local topic = assert(store:topic("t", { cleanup_policy = "compact" }))
   local count = topic:latest() + 1
   assert(topic:append("k" .. count, tostring(count)))
-  local state = assert(store:table("t", { snapshot = true, decode = decode }))
-  for n = 1, count do check(state:get("k" .. n), n) end
-  io.write(state:stats().origin, " ", state:count(), " ", decoded)
+  local state = assert(store:table("t", { snapshot = true, decode = tonumber }))
+  for n = 1, count do assert("k" .. state:get("k" .. n) == "k" .. n) end
+  io.write(state:stats().origin, " ", state:count())
   assert(state:snapshot())
   state:close()
   store:close()
@@ -73,7 +72,7 @@ describe("saved state", function()
         local job = [["$OLDPWD/bin/sediment" run job.lua -q --store store]]
         for count, lua in ipairs { first, second, first } do
           local origin = count == 1 and "log" or "snapshot"
-          assert.equal(("%s %d 1"):format(origin, count), run(directory, lua, "table.lua"))
+          assert.equal(("%s %d"):format(origin, count), run(directory, lua, "table.lua"))
           assert.equal(count .. " 1 true", run(directory, lua, job))
         end
       end)

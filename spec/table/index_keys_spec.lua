@@ -38,7 +38,7 @@ describe("an index key", function()
     assert.same({ "d", "e", "f", "" },
       { found(state, "07"), found(state, 1.5), found(state, true), found(state, "true") })
     assert.same({ "", "", {} }, { found(state, 0 / 0), found(state, math.huge), lines })
-    assert.equal("", found(state, "1.5"))
+    assert.matches("tonumber", support.raised(found, state, "1.5"))
     assert.same({ "a c", "a c", "b" }, { found(state, 7), found(state, 7.0), found(state, "7") })
   end)
 
@@ -102,7 +102,11 @@ describe("an index key", function()
         local keys = {}
         for each, its in pairs(model) do keys[#keys + 1] = its[wanted] and each end
         table.sort(keys)
-        assert.equal(table.concat(keys, " "), found(state, wanted))
+        if wanted == "7" and not keys[1] and found(state, 7) ~= "" then
+          assert.matches("tonumber", support.raised(found, state, wanted))
+        else
+          assert.equal(table.concat(keys, " "), found(state, wanted))
+        end
       end
     end
   end)
