@@ -168,7 +168,8 @@ end
 local function has_index(tbl, name) return tbl.indexes and tbl.indexes[name] end
 
 local function count_at(self, name, place)
-  local tbl, count = self.tbl, nil
+  local tbl = self.tbl
+  local count
   local count_stored = has_index(tbl, name) and tbl.count_group or tbl.count
   self:refresh()
   repeat
