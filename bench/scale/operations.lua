@@ -74,9 +74,9 @@ return {
     setup = function(w)
       w.store = assert(sediment.open "store")
       w.topic = w.store:topic "t"
-      w.topic:wait(w.topic:latest(), 700) -- The first tick visits every partition.
+      w.topic:wait(w.topic:latest(0), 700, 0) -- The first tick visits every partition.
     end,
-    function(w) return not w.topic:wait(w.topic:latest(), 1000) end },
+    function(w) return not w.topic:wait(w.topic:latest(0), 1000, 0) end },
   { "topics", "tps", closed = true },
   { "cat t", "tpsk", closed = true },
   { "cat t --last 1", "tps", closed = true },
@@ -99,14 +99,16 @@ return {
     return member:position("t", 0), member:close()
   end) },
   { "earliest, latest, wait x10k", "", repeated(10000, function(w)
-    return w.topic:earliest() and w.topic:latest() and w.topic:wait(0, 0) and w.topic:partitions()
+    local topic = w.topic
+    return topic:earliest(0) and topic:latest(0) and topic:wait(0, 0, 0) and topic:partitions()
   end) },
   { "config, describe x100", "",
     repeated(100, function(w) return w.topic:config() and w.topic:describe() end) },
   { "offset_for_time x100", "s",
-    repeated(100, function(w) return not w.topic:offset_for_time(2 ^ 50) end) },
+    repeated(100, function(w) return not w.topic:offset_for_time(2 ^ 50, 0) end) },
   { "one record x100", "", repeated(100, function(w)
-    return drain(w.topic:records { from = w.topic:latest() - 2, to = w.topic:latest() - 1 })
+    local log_end = w.topic:latest(0)
+    return drain(w.topic:records { partition = 0, from = log_end - 2, to = log_end - 1 })
   end) },
   { "topic:records", "psk", function(w) return drain(w.topic:records { partition = "all" }) end },
   { "topic:stats", "ps", function(w) return w.topic:stats() end },
@@ -226,6 +228,6 @@ return {
   end },
   { "erase t k19000", "tpsk" },
   { "topic:delete_records", "tps",
-    function(w) return w.topic:delete_records(w.topic:latest()) end },
+    function(w) return w.topic:delete_records(w.topic:latest(0), 0) end },
   { "topics t --delete", "tpsk" },
 }

@@ -191,12 +191,13 @@ static rd_kafka_resp_err_t ask(sdk_client *c, const char *topic, int32_t partiti
 }
 
 int sdk_bounds(sdk_client *c, const char *topic, int32_t partition, int timeout_ms, int64_t *start, int64_t *end) {
-  int64_t low, high;
-  rd_kafka_resp_err_t err = ask(c, topic, partition, RD_KAFKA_OFFSET_BEGINNING, timeout_ms, &low);
-  if (!err) err = ask(c, topic, partition, RD_KAFKA_OFFSET_END, timeout_ms, &high);
+  int64_t low = 0, high = 0;
+  rd_kafka_resp_err_t err = RD_KAFKA_RESP_ERR_NO_ERROR;
+  if (start) err = ask(c, topic, partition, RD_KAFKA_OFFSET_BEGINNING, timeout_ms, &low);
+  if (end && !err) err = ask(c, topic, partition, RD_KAFKA_OFFSET_END, timeout_ms, &high);
   if (err) return sdk_fail_at(c, err, "", topic, partition, timeout_ms);
-  *start = low;
-  *end = high;
+  if (start) *start = low;
+  if (end) *end = high;
   return sdk_well(c);
 }
 

@@ -17,10 +17,12 @@ int sdk_partitions(sdk_client *c, const char *topic, bool led, int timeout_ms, i
 /* How many replicas its partitions have: the fewest that one has. SDM_UNKNOWN_TOPIC. */
 int sdk_replicas(sdk_client *c, const char *topic, int timeout_ms, int32_t *count);
 
-/* The log start offset, and the next one to be written that every replica in sync has. SDM_UNKNOWN_TOPIC, SDM_UNKNOWN_PARTITION. */
+/* The log start offset, and the next one to be written that every replica in sync has. SDM_UNKNOWN_TOPIC, SDM_UNKNOWN_PARTITION.
+** Each takes a request, which a NULL pointer saves. */
 int sdk_bounds(sdk_client *c, const char *topic, int32_t partition, int timeout_ms, int64_t *start, int64_t *end);
 
-/* 1: the first record with this timestamp or a later one has *offset; 0: there is none. SDM_UNKNOWN_TOPIC, SDM_UNKNOWN_PARTITION. */
+/* 1: the first record with this timestamp or a later one has *offset; 0: the broker finds none, which lua_kafka/time_lookup.c
+** verifies. SDM_UNKNOWN_TOPIC, SDM_UNKNOWN_PARTITION. */
 int sdk_offset_for_time(sdk_client *c, const char *topic, int32_t partition, int64_t ms, int timeout_ms, int64_t *offset);
 
 /* Where reading each place ends, into its offset: the log end, or, of committed records, where a transaction that is open begins. All are asked for

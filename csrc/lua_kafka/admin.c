@@ -176,7 +176,7 @@ int sdkl_topic_delete_records(lua_State *L) {
   lua_settop(L, 3);
   sdkl_topic *t = sdkl_topic_self(L);
   sdkl_request *r = sdkl_new_request(L);
-  int rc = sdml_number_of_partition(L, 3, 3, &partition);
+  int rc = sdkl_partition_at(L, 3, sdkl_patience(t->store), &partition);
   if (rc == 0) rc = sdkl_writable(t->store);
   if (rc == 0) rc = sdkl_try_bounds(L, t, partition, sdkl_patience(t->store), &start, &end);
   if (rc == 0 && (before < 0 || before > end)) {

@@ -27,46 +27,22 @@ void sdkl_recount(sdkl_topic *t) {
 typedef struct looking {
   sdkl_topic *topic;
   int32_t partition;
-  int64_t ms, start, end, found;
+  int64_t *start, *end;
 } looking;
-
-static int topic_is_open(const looking *l) {
-  return l->topic->name ? 0 : sdm_fail(SDM_CLOSED, "the topic is closed");
-}
 
 static int try_bounds(sdkl_store *s, void *of, int timeout_ms) {
   looking *l = of;
-  int rc = topic_is_open(l);
-  return rc < 0
-             ? rc
-             : sdk_bounds(s->client, l->topic->name, l->partition, timeout_ms, &l->start, &l->end);
-}
-
-static int try_time(sdkl_store *s, void *of, int timeout_ms) {
-  looking *l = of;
-  int rc = topic_is_open(l);
-  return rc < 0 ? rc
-                : sdk_offset_for_time(s->client, l->topic->name, l->partition, l->ms, timeout_ms,
-                                      &l->found);
+  if (!l->topic->name) return sdm_fail(SDM_CLOSED, "the topic is closed");
+  return sdk_bounds(s->client, l->topic->name, l->partition, timeout_ms, l->start, l->end);
 }
 
 int sdkl_try_bounds(lua_State *L, sdkl_topic *t, int32_t partition, int64_t until, int64_t *start,
                     int64_t *end) {
   looking l = {.topic = t, .partition = partition};
+  l.start = start;
+  l.end = end;
   int rc = sdkl_usable(t->store);
-  if (rc == 0) rc = sdkl_try_until(L, t->store, until, try_bounds, &l);
-  *start = l.start;
-  *end = l.end;
-  return rc;
-}
-
-int sdkl_try_time(lua_State *L, sdkl_topic *t, int32_t partition, int64_t ms, int64_t until,
-                  int64_t *offset) {
-  looking l = {.topic = t, .partition = partition, .ms = ms};
-  int rc = sdkl_usable(t->store);
-  if (rc == 0) rc = sdkl_try_until(L, t->store, until, try_time, &l);
-  *offset = l.found;
-  return rc;
+  return rc < 0 ? rc : sdkl_try_until(L, t->store, until, try_bounds, &l);
 }
 
 int sdkl_out_of_range(const sdkl_topic *t, int32_t partition, int64_t offset, int64_t start,

@@ -70,6 +70,7 @@ static void add_functions(lua_State *L) {
     { "open", sdkl_store_open }, { "life", sdkl_store_life }, { "topic_of", sdkl_topic_open }, { "name", sdkl_topic_name },
     { "partitioner", sdkl_partitioner }, { "ends", sdkl_ends }, { "offsets_at", sdkl_offsets_at }, { "allow_transfers", core_allow_transfers },
     { "quiet", core_quiet }, { "own_writes", core_own_writes }, { "topic_id", sdkl_topic_id },
+    { "recent_partitions", sdkl_recent_partitions },
     { "store_of", sdkl_store_of }, { "check_setting", core_check_setting }, { "cluster_id", sdkl_cluster_id }, { "never_resend", sdkl_never_resend },
     { "replicas", sdkl_replicas }, { "bounds", sdkl_bounds }, { "create_topic", sdkl_create_topic }, { "grow_topic", sdkl_grow_topic }, { "set_configs", sdkl_set_configs },
     { "describe", sdkl_describe }, { "groups", sdkl_groups }, { "group", sdkl_group }, { "delete_group", sdkl_delete_group },

@@ -95,8 +95,13 @@ int sdkl_drop_request(sdkl_request *r, int rc);                /* frees it; rc *
 void sdkl_note_count(sdkl_topic *t, int32_t count, bool other);
 void sdkl_recount(sdkl_topic *t);                              /* t->partitions anew, if it may be dated and the cluster answers soon; runs no Lua */
 int sdkl_try_bounds(lua_State *L, sdkl_topic *t, int32_t partition, int64_t until, int64_t *start, int64_t *end);
-int sdkl_try_time(lua_State *L, sdkl_topic *t, int32_t partition, int64_t ms, int64_t until, int64_t *offset);
 int sdkl_out_of_range(const sdkl_topic *t, int32_t partition, int64_t offset, int64_t start, int64_t end);
+
+/* ---- time_lookup.c ---- */
+/* Returns 1 and the offset of the first record at or after `ms`, 0 if there is none, or a failure.
+** The topic is argument 1. */
+int sdkl_try_time(lua_State *L, sdkl_topic *t, int32_t partition, int64_t ms, int64_t until,
+                  int64_t *offset);
 
 /* ---- topic.c, append.c, pipeline.c, records.c ---- */
 void sdkl_open_topic(lua_State *L);
@@ -105,6 +110,10 @@ void sdkl_open_reader(lua_State *L);
 void sdkl_close_readers(sdkl_store *s);
 int sdkl_topic_open(lua_State *L);                             /* core.topic_of, core.name, core.replicas, core.bounds */
 int sdkl_topic_name(lua_State *L);
+/* Takes the partition at `index`, which only a topic without another may omit. Returns 0 or a
+** failure. The topic is argument 1. */
+int sdkl_partition_at(lua_State *L, int index, int64_t until, int32_t *partition);
+int sdkl_recent_partitions(lua_State *L);
 int sdkl_partitioner(lua_State *L);
 int sdkl_replicas(lua_State *L);
 int sdkl_store_of(lua_State *L);
@@ -122,6 +131,17 @@ int sdkl_reports(lua_State *L);
 int sdkl_give_up(lua_State *L);
 int sdkl_topic_records(lua_State *L);
 int sdkl_reader_open(lua_State *L);                            /* core.reader */
+typedef struct sdkl_time_scan {
+  int32_t partition;
+  int64_t ms;                             /* it stops at the first record at or after this time */
+  bool is_short;                          /* it fetches little ahead */
+  bool has_record;
+  int64_t newest;                         /* the highest timestamp so far, if it has a record */
+  int64_t found;                          /* the offset at which it has stopped */
+} sdkl_time_scan;
+/* Reads the offsets [from, to), uncommitted ones too. Returns 1 if it has stopped at a record, 0 at
+** the end, or a failure. The topic is argument 1. */
+int sdkl_scan_times(lua_State *L, sdkl_topic *t, int64_t from, int64_t to, sdkl_time_scan *scan);
 struct sdml_buffer;
 int64_t sdkl_buffer_add(struct sdml_buffer *buffer, const sdk_record *r);      /* the record's size, or a failure */
 int sdkl_push_record(lua_State *L, const sdk_record *r);       /* offset, key, value, timestamp, headers */

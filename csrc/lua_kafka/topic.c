@@ -2,6 +2,7 @@
 #include "base/clock.h"
 #include "base/mem.h"
 #include "kafka/topic/new_topics.h"
+#include "lua_common/one_partition.h"
 #include "lua_kafka/sdkl.h"
 
 /* ---- opening and closing ---- */
@@ -80,14 +81,37 @@ int sdkl_store_of(lua_State *L) {
 
 /* ---- look-ups ---- */
 
+/* Asks the cluster. Returns the count or a failure. */
+static int count_partitions(lua_State *L, sdkl_topic *t, int64_t until) {
+  counting c = { .topic = &t->name };
+  int rc = sdkl_usable(t->store);
+  if (rc == 0) rc = sdkl_try_until(L, t->store, until, try_count, &c);
+  if (rc < 0) return rc;
+  sdkl_note_count(t, c.count, c.count != t->partitions);
+  return c.count;
+}
+
 static int topic_partitions(lua_State *L) {
   sdkl_topic *t = sdkl_topic_self(L);
-  counting c = { .topic = &t->name };
-  int rc = sdkl_query(L, t->store, try_count, &c);
-  if (rc < 0) return sdml_fail(L, rc);
-  sdkl_note_count(t, c.count, c.count != t->partitions);
-  sdml_pushint(L, c.count);
-  return 1;
+  int count = count_partitions(L, t, sdkl_patience(t->store));
+  return sdml_done_with(L, count, count);
+}
+
+/* core.recent_partitions(topic) -> the count, which can be SDK_REFRESH_MS old, or older while the
+** cluster does not respond | nil, message, code */
+int sdkl_recent_partitions(lua_State *L) {
+  sdkl_topic *t = sdkl_topic_check(L, 1);
+  int rc = sdkl_usable(t->store);
+  if (rc == 0) sdkl_recount(t);
+  return sdml_done_with(L, rc, t->partitions);
+}
+
+int sdkl_partition_at(lua_State *L, int index, int64_t until, int32_t *partition) {
+  int rc = sdml_number_of_partition(L, index, index, partition);
+  if (rc < 0 || !lua_isnoneornil(L, index)) return rc;
+  sdkl_topic *t = sdkl_topic_self(L);
+  int count = count_partitions(L, t, until);
+  return sdml_require_one_partition(L, index, t->name, count);
 }
 
 static int try_replicas(sdkl_store *s, void *of, int timeout_ms) {
@@ -107,19 +131,20 @@ int sdkl_replicas(lua_State *L) {
 static int bounds_at(lua_State *L, int index, int64_t *start, int64_t *end) {
   int32_t partition;
   sdkl_topic *t = sdkl_topic_self(L);
-  int rc = sdml_number_of_partition(L, index, index, &partition);
-  return rc < 0 ? rc : sdkl_try_bounds(L, t, partition, sdkl_patience(t->store), start, end);
+  int64_t until = sdkl_patience(t->store);
+  int rc = sdkl_partition_at(L, index, until, &partition);
+  return rc < 0 ? rc : sdkl_try_bounds(L, t, partition, until, start, end);
 }
 
 static int topic_earliest(lua_State *L) {
-  int64_t start = 0, end = 0;
-  int rc = bounds_at(L, 2, &start, &end);
+  int64_t start = 0;
+  int rc = bounds_at(L, 2, &start, NULL);
   return sdml_done_with(L, rc, start);
 }
 
 static int topic_latest(lua_State *L) {
-  int64_t start = 0, end = 0;
-  int rc = bounds_at(L, 2, &start, &end);
+  int64_t end = 0;
+  int rc = bounds_at(L, 2, NULL, &end);
   return sdml_done_with(L, rc, end);
 }
 
@@ -142,13 +167,21 @@ static int topic_offset_for_time(lua_State *L) {
   int32_t partition;
   int64_t offset = 0, ms = sdml_int(L, 2, 2, "time");
   sdkl_topic *t = sdkl_topic_self(L);
-  int rc = sdml_number_of_partition(L, 3, 3, &partition);
-  if (rc == 0) rc = sdkl_try_time(L, t, partition, ms, sdkl_patience(t->store), &offset);
+  int64_t until = sdkl_patience(t->store);
+  int rc = sdkl_partition_at(L, 3, until, &partition);
+  if (rc == 0) rc = sdkl_try_time(L, t, partition, ms, until, &offset);
   return sdml_done_if_found(L, rc, offset);
 }
 
 /* All replicas in sync have what was acknowledged: there is nothing to flush. flush([partition]) -> log end offset */
-static int topic_flush(lua_State *L) { return topic_latest(L); }
+static int topic_flush(lua_State *L) {
+  sdkl_topic_self(L);
+  if (lua_isnoneornil(L, 2)) {
+    lua_settop(L, 1);
+    lua_pushinteger(L, 0);
+  }
+  return topic_latest(L);
+}
 
 void sdkl_open_topic(lua_State *L) {
   static const luaL_Reg methods[] = {

@@ -142,7 +142,7 @@ describe("the background", function()
   end
 
   -- Until it is so: what does not happen hangs the spec, and is told by its time limit.
-  local function await(topic, so) while not so() do topic:wait(topic:latest(), 1) end end
+  local function await(topic, so) while not so() do topic:wait(topic:latest(0), 1, 0) end end
 
   it("compacts on as many threads as it may", function()
     local store, topic = open { ["log.cleaner.threads"] = 4 }

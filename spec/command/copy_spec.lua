@@ -458,7 +458,7 @@ describe("sediment copy", function()
     topic:append("k", "v", { partition = 1, timestamp = T })
     topic:compact { force = true }
     local offsets = {}
-    for offset in topic:records() do offsets[#offsets + 1] = offset end
+    for offset in topic:records { partition = 0 } do offsets[#offsets + 1] = offset end
     assert.is_true(#offsets < 60)
     local groups = {}
     for c = 0, 90, 6 do

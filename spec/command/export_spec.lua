@@ -21,7 +21,8 @@ describe("an export of a compacted topic that has gained partitions", function()
     disk.write(path .. "/../a.jsonl", run("cat", "a", "--json"))
     run("produce", "b", path .. "/../a.jsonl")
     assert.equal(run("dump", "a"), run("dump", "b"))
-    for options, count in pairs { ["--last=2"] = 6, ["--to=3"] = 9, ["--max=5"] = 5 } do
+    local before_growth = ("--to=@%.0f"):format(support.now)
+    for options, count in pairs { ["--last=2"] = 6, [before_growth] = 2000, ["--max=5"] = 5 } do
       assert.equal(count, select(2, run("cat", "a", "--json", options):gsub("\n", "")))
     end
   end)

@@ -66,7 +66,9 @@ write("keyed.lua", [[return {
 }]])
 command "run total.lua --store store -q"
 command "run keyed.lua --store store -q"
-command "groups billing --seek 3 --topic orders --store store"
+for p = 0, 1 do
+  command("groups billing --seek 3 --topic orders --store store --partition " .. p)
+end
 command "copy store users copy -q"
 command "copy store orders copy -q --group billing"
 

@@ -43,8 +43,8 @@ it("resumes after kill -9 with the result of an uninterrupted run, and commits",
   assert.equal(137, select(3, run "f"))
   assert.same({ "abcdef\n", "", 0 }, { run "a" })
   assert.equal(3, store:group(group).offsets[name][1].offset)
-  local output, notice = run("--from", "2")
-  assert.equal("cf\n", output)
+  local output, notice = run("--from", "earliest")
+  assert.equal("abcdef\n", output)
   assert.matches("%-%-from .* empty state", notice)
 end)
 

@@ -1,6 +1,5 @@
 -- records: where iteration begins and ends, following, waiting.
 local contract = require "contract.store"
-local logged = require "logged"
 local support = require "support"
 
 local fails, raised, words = contract.fails, support.raised, support.words
@@ -136,27 +135,12 @@ end)
 
 it("are waited for", function()
   local topic = contract.topic { partitions = 2 }
-  assert.same({}, { topic:wait(0, 50) })
+  assert.same({}, { topic:wait(0, 50, 0) })
   topic:append("k", "v", { partition = 1 })
-  assert.is_nil((topic:wait(0, 0)))
+  assert.is_nil((topic:wait(0, 0, 0)))
   assert.equal(1, topic:wait(0, 10000, 1))
   assert.equal(1, topic:wait(-1, nil, 1))
   fails("unknown_partition", topic:wait(0, 10, 9))
   assert.matches("timeout_ms: 0 or more expected, got %-1", raised(topic.wait, topic, 0, -1))
   assert.matches("offset: an integer", raised(topic.wait, topic))
-end)
-
-it("come from the first of several partitions by default, with one warning", function()
-  local single, topic, _, name = filled(1), contract.topic { partitions = 2 }
-  for p = 0, 1 do assert(topic:append("k", p, { partition = p })) end
-  assert.same({}, logged(function()
-    words(single:records())
-    for _, p in ipairs { 0, 1, "all" } do words(topic:records { partition = p }) end
-  end))
-  local lines = logged(function()
-    assert.equal("k=0", words(topic:records()))
-    assert.equal("k=0", words(topic:records { from = 0 }))
-  end)
-  assert.equal(1, #lines)
-  assert.matches(("warning: topic '%s': records reads only"):format(name), lines[1], 1, true)
 end)

@@ -33,8 +33,6 @@ it("returns one record as a consumer does", function()
   contract.fails("unknown_partition", topic:record(0, 2))
   assert.matches("offset: an integer expected", raised(topic.record, topic, 1.5))
   assert.matches("partition: an integer expected", raised(topic.record, topic, 0, "all"))
-  local lines = logged(function() assert.is_nil(topic:record(0)) end)
-  assert.matches("record reads partition 0 of several", lines[1])
 end)
 
 it("returns just nil for an offset without a record", function()
@@ -124,7 +122,7 @@ it("rejects options that have no meaning", function()
     ["from: an offset belongs to one partition"] = { key = "k", from = "1", partition = "all" },
     ["follow needs one partition"] = { key = "k", follow = true },
     ["reverse: cannot be combined with follow"] = { reverse = true, follow = true },
-    ["to: must be an offset with follow"] = { to = { time = 1 }, follow = true },
+    ["to: must be an offset with follow"] = { to = { time = 1 }, follow = true, partition = 0 },
     ["reverse: boolean expected"] = { reverse = 1 },
     ["limit: 0 or more expected"] = { limit = -1 },
     ["limit: an integer"] = { reverse = true, limit = 1.5 },

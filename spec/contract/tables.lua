@@ -29,7 +29,7 @@ end)
 it("begin empty, and read all partitions", function()
   local topic, store, name = compacted(3)
   local state = assert(store:table(name))
-  assert.same({ 0, 0 }, { state:count(), state:offset() })
+  assert.same({ 0, 0 }, { state:count(), state:offset(0) })
   for i = 1, 30 do topic:append(i, "v" .. i) end
   assert.equal(30, state:update())
   assert.equal("v24", state:get(24))

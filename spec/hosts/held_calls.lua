@@ -107,7 +107,7 @@ local CALLS = {
     use_queue,
   },
   flush = { before = fill, function(c) return c.topic:flush() end },
-  delete_records = { before = fill, function(c) return c.topic:delete_records(1) end },
+  delete_records = { before = fill, function(c) return c.topic:delete_records(1, 0) end },
   put = { before = open_table, function(c) return c.it:put("k", "v", EXPIRING) end },
   incr = {
     before = open_table,
@@ -129,7 +129,7 @@ local CALLS = {
   end },
   restart = {
     earlier = function(c) return fill(c) and open_table(c) end,
-    function(c) return c.topic:wait(0) and open_table(c):put("k", "2", SYNC) end,
+    function(c) return c.topic:wait(0, nil, 0) and open_table(c):put("k", "2", SYNC) end,
   },
   snapshot = {
     is_work = true, before = fill,
@@ -141,7 +141,7 @@ local CALLS = {
     for i = 1, 8 do
       c.loop.spawn(function()
         c.loop.sleep(i)
-        c.topic:wait(100, 1)
+        c.topic:wait(100, 1, 0)
         offsets[i] = open_table(c):put(i, "v", i % 2 == 1 and EXPIRING or SYNC) or false
       end)
     end

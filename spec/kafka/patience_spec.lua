@@ -82,7 +82,7 @@ describe("the patience of a cluster's store", function()
       lag = function() return consumer:lag() end,
       seek = function() return consumer:seek(name, 0, "latest") end,
       delete_topic = function() return store:delete_topic(name) end,
-      delete_records = function() return topic:delete_records(0) end,
+      delete_records = function() return topic:delete_records(0, 0) end,
       records = function() return nil, nil, support.raised(topic.records, topic, { from = { time = 0 } }).code end,
       flush = function()
         topic:append_async("k", "v")

@@ -76,7 +76,7 @@ local function run(script, where, group, kill_after_ms)
   local first = pipe:read "*l"
   assert(first == "started", first)
   if kill_after_ms then
-    topic:wait(topic:latest(), kill_after_ms)
+    topic:wait(topic:latest(0), kill_after_ms, 0)
     os.execute(("kill -%s %d 2> /dev/null"):format(math.random(4) == 1 and "TERM" or "KILL", pid))
   end
   local output = pipe:read "*a"

@@ -68,7 +68,7 @@ local function change_settings(round)
   if round % 37 == 20 then
     assert(hub:delete_topic(settings))
     COMPACTED.partitions = math.random(3)
-    repeat config = hub:topic(settings, COMPACTED) until config and config:latest() == 0
+    repeat config = hub:topic(settings, COMPACTED) until config and config:latest(0) == 0
   end
   for _ = 1, 10 do assert(config:append(math.random(30), math.random(3) > 1 and round or nil)) end
   support.now = math.max(support.now + 1, core.wall_ms())

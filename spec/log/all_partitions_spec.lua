@@ -45,20 +45,40 @@ describe('the partition "all"', function()
   end)
 end)
 
-describe("records without a partition", function()
+describe("a call without a partition", function()
   after_each(support.cleanup)
 
-  for _, options in ipairs { {}, { follow = true, timeout_ms = 1, to = 1 } } do
-    it("warns in the log of a scheduler; follow: " .. tostring(options.follow), function()
-      local lines, host = {}, { wait = coroutine.yield, spawn = function() end }
-      function host.log(line) lines[#lines + 1] = line end
-      local topic = support.topic({ partitions = 2 }, { scheduler = host })
-      assert(topic:append("k", "v", { partition = 0 }))
-      coroutine.wrap(function()
-        for _ = 1, 2 do assert.equal("k=v", support.words(topic:records(options))) end
-      end)()
-      assert.equal(1, #lines)
-      assert.matches("topic 't': records", lines[1])
-    end)
-  end
+  local host = { wait = coroutine.yield, pause = coroutine.yield, spawn = function() end }
+
+  it("rolls them all, and returns the base offset of the first", function()
+    local topic = support.topic { partitions = 3 }
+    for _, p in ipairs { 0, 1, 2, 2 } do assert(topic:append("k", "v", { partition = p })) end
+    assert.equal(1, topic:roll())
+    for p = 0, 2 do assert.equal(2, #topic:segments(p)) end
+    assert.matches("has 3 partitions", support.raised(topic.segments, topic))
+  end)
+
+  it("deletes and follows nothing under a scheduler", function()
+    local topic = support.topic({ partitions = 2 }, { scheduler = host })
+    assert(topic:append("k", "v", { partition = 0 }))
+    local has_finished = coroutine.wrap(function()
+      assert.matches("has 2 partitions", support.raised(topic.delete_records, topic, 1))
+      assert.matches("has 2 partitions", support.raised(topic.wait, topic, 1, 10))
+      assert.matches("store:consumer", support.raised(topic.records, topic, { follow = true }))
+      return "finished"
+    end)()
+    assert.equal("finished", has_finished)
+    assert.equal("k=v", support.words(topic:records()))
+  end)
+
+  it("is rejected by a table that has not yet read the added partitions", function()
+    local store = support.open()
+    local topic = assert(store:topic("t", { cleanup_policy = "compact" }))
+    local tables = { assert(store:table "t"), assert(store:table("t", { shared = true })) }
+    for _, tbl in ipairs(tables) do assert.equal(0, tbl:offset()) end
+    assert(topic:alter { partitions = 2 })
+    for _, tbl in ipairs(tables) do
+      assert.matches("has 2 partitions", support.raised(tbl.offset, tbl))
+    end
+  end)
 end)

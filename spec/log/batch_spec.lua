@@ -35,11 +35,11 @@ describe("append_batch", function()
   end)
 
   local function refused(code, records, options)
-    local end_offset, result, message, got = topic:latest(), topic:append_batch(records, options)
+    local end_offset, result, message, got = topic:latest(0), topic:append_batch(records, options)
     assert.is_nil(result)
     assert.equal(code, got)
     assert.equal("string", type(message))
-    assert.equal(end_offset, topic:latest())
+    assert.equal(end_offset, topic:latest(0))
     return message
   end
 

@@ -53,7 +53,7 @@ describe("waiting", function()
     it("is for one partition", function()
       topic:alter { partitions = 3 }
       topic:append("k", "v", { partition = 2 })
-      assert.is_nil(topic:wait(0, 5))
+      assert.is_nil(topic:wait(0, 5, 0))
       assert.equal(1, topic:wait(0, 5, 2))
       assert.equal("unknown_partition", select(3, topic:wait(0, 5, 3)))
     end)
@@ -254,7 +254,7 @@ describe("waiting", function()
 
     it("ends with a reason", function()
       assert.equal("unknown_partition", select(3, core.wait_any({ other, 0, 0, topic, 3, 0 }, 0)))
-      start 'assert(topic:wait(0, 30000)) assert(store:delete_topic "t")'
+      start 'assert(topic:wait(0, 30000, 0)) assert(store:delete_topic "t")'
       topic:append("k", "v", { partition = 0 })
       local result, message, code = core.wait_any({ other, 0, 0, topic, 0, 1 }, 30000)
       assert.is_nil(result)

@@ -38,7 +38,7 @@ local function read(topic)
   for p = 0, topic:partitions() - 1 do
     for _ in topic:records { partition = p, on_corrupt = function() end } do count = count + 1 end
   end
-  topic:records { from = "earliest" }()                            -- a reader that is left open
+  topic:records { partition = 0, from = "earliest" }()             -- a reader that is left open
   return count
 end
 
@@ -113,11 +113,11 @@ end
 
 local function look(topic)
   must(topic:stats())
-  must(topic:segments())
+  must(topic:segments(0))
   must(topic:config())
   must(topic:describe())
-  must(topic:earliest())
-  topic:offset_for_time(5)
+  must(topic:earliest(0))
+  topic:offset_for_time(5, 0)
 end
 
 local function run(path, ledger)

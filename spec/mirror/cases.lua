@@ -74,7 +74,7 @@ return function(from_kind, to_kind, fresh)
     local topic
     eventually(function()
       topic = from:topic(name, config)
-      return topic and topic:latest() == 0
+      return topic and topic:latest(0) == 0
     end)
     return topic
   end

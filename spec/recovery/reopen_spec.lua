@@ -13,7 +13,7 @@ describe("a store opened again", function()
       topic:append("k" .. i % 40, "v" .. i, { partition = i % 2, timestamp = support.now + i, headers = { { "n", tostring(i) } } })
     end
     topic:compact { force = true }
-    topic:delete_records(3)
+    topic:delete_records(3, 0)
     store:close()
     store = support.open(path)
     topic = store:topic "t"

@@ -224,10 +224,10 @@ describe("processes on one store", function()
     assert.equal(5, topic:config()["retention.ms"])
     assert.equal(0, topic:latest(2))
     other "assert(topic:roll()) assert(topic:append('k', 'w', { partition = 0 }))"
-    assert.equal(2, #topic:segments())
+    assert.equal(2, #topic:segments(0))
     assert.equal("k=v k=w", support.words(topic:records()))
-    other "assert(topic:delete_records(1))"
-    assert.equal(1, topic:earliest())
+    other "assert(topic:delete_records(1, 0))"
+    assert.equal(1, topic:earliest(0))
     other "assert(store:delete_topic 't') assert(store:topic('t', {}):append('n', 'new'))"
     assert.equal("unknown_topic", select(3, topic:append("k", "v")))
     assert.equal("n=new", support.words(store:topic("t"):records()))

@@ -52,7 +52,7 @@ return function(path, name)
   )
 
   prints('"offset":4,"partition":1', "groups T --seek latest --topic T --dry-run --json")
-  fails("out of range", "groups T --seek 3 --topic T")
+  fails("out of range", "groups T --seek 3 --topic T --partition 0")
   fails("group", "groups T")
   prints("1 +%- +1 +3\n", "groups T --seek 2020-01-02 --topic T")
   prints('"committed":1,"lag":3', "groups T --json")

@@ -28,4 +28,8 @@ function mistakes.is(failure)
   return text:find(shared.last_mistake, 1, true) ~= nil
 end
 
+--- The problem that was recorded last, for a worker thread to pass to its caller's Lua state.
+---@return string?
+function mistakes.last() return shared.last_mistake end
+
 return mistakes

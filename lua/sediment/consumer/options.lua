@@ -54,12 +54,12 @@ end
 
 -- ------------------------------------------------------------------------------------------------------------------------------ places
 
---- The number of a partition; 0 when it is left out.
+--- The number of a partition, or nil if it is omitted.
 function consumer_options.partition(method, topic, p)
   if type(topic) ~= "string" then check.refuse(method, 1, "topic: string expected, got " .. type(topic), 2) end
   p = check.position(p)
   if p ~= nil and not check.whole(p) then check.refuse(method, 2, "partition: an integer expected, got " .. check.shown(p), 2) end
-  return p or 0
+  return p
 end
 
 --- Where a seek is to go.

@@ -136,6 +136,7 @@ function Backend:refresh() return self.feed:serve() end
 function Backend:assigned() return self.feed.places end
 function Backend:place(topic, p) return self.feed:place(topic, p) end
 function Backend:topic(name) return self.feed:topic(name) end
+function Backend:count_partitions(name) return must(core.recent_partitions(self:topic(name))) end
 function Backend:bounds(place) return self.feed:bounds(place.topic, place.partition) end
 function Backend:position(place) return self.feed:position(place) end
 function Backend:seek(place, offset)

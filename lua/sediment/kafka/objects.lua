@@ -35,9 +35,8 @@ function objects.topic_name(method, name)
   if not good then error(message, 3) end
 end
 
---- A partition's number; 0 when it is left out. What is none is raised at the caller of the method.
+--- A partition's number. What is none is raised at the caller of the method.
 function objects.partition(method, argument, p)
-  if p == nil then return 0 end
   p = check.position(p)
   if not check.whole(p) then check.refuse(method, argument, "partition: an integer expected, got " .. check.shown(p), 2) end
   return p

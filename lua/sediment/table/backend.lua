@@ -54,6 +54,7 @@ local backend = {}
 ---@field own_writes? fun(name: string): integer
 --- The id that the topic of that name has now, in hexadecimal, or false. Without `pins_topic`.
 ---@field topic_id? fun(topic: any): ...
+---@field count_partitions? fun(topic: any): ... if that needs no request
 ---@field saved_topic_id? fun(tbl: table, build: integer): string? of a shared table's file
 ---@field save_topic_id? fun(tbl: table, build: integer, id: string): ...
 --- For update/idle_poller.lua, where updates cost traffic.

@@ -139,7 +139,7 @@ function scenarios.closed_during_sync(store)
       c.state = assert(c.store:table(own, { shared = is_first_use }))
       c.consumer = assert(c.store:consumer { group = own, topics = { own } })
       assert(is_first_use or write(c))
-      local before = c.topic:latest()
+      local before = c.topic:latest(0)
       local done, message, code = begin(function() return write(c) end, function()
         is_closed = assert(c.store:close())
       end)
@@ -147,7 +147,7 @@ function scenarios.closed_during_sync(store)
       local has_not_begun = kind == "transaction" and is_first_use
       assert(done or code == "closed" and (has_not_begun or kind == "async"),
         ("%s: %s"):format(own, tostring(message)))
-      equal(before + ((done or kind == "async") and 1 or 0), store:topic(own):latest())
+      equal(before + ((done or kind == "async") and 1 or 0), store:topic(own):latest(0))
     end
   end
 end

@@ -57,7 +57,7 @@ function remote.clean_scripted(worker, request)
       local topic = must(store:topic(name))
       must(topic:roll())
       topic:retain()
-      if topic:earliest() > 0 then found.lost = name end
+      if topic:earliest(0) > 0 then found.lost = name end
     end
     found.sent = mirror(worker, store, request.path)
   end)

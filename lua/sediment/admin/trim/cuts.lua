@@ -1,13 +1,12 @@
 -- Finds the offsets that a trim deletes from each partition.
 local check = require "sediment.base.check"
 local errors = require "sediment.base.errors"
+local one_partition = require "sediment.topic.one_partition"
 
 local cuts = {}
 
 local must = errors.must
 
-local NEEDS_PARTITION = "topic '%s' has %d partitions, and an offset belongs to one; "
-  .. "choose it with --partition"
 local BEYOND_END = "%s-%d: offset %.0f is beyond the log end, %.0f; "
   .. "to delete all records, pass --before latest"
 
@@ -33,8 +32,8 @@ end
 local function offset_of_time(topic, p, time, start, log_end)
   if time <= 0 then return start end
   local offset = must(topic:offset_for_time(time, p))
-  -- A broker searches only the first segment that has had such a timestamp. It finds nothing if
-  -- those records were trimmed or compacted away, even if a later segment has more.
+  -- A cluster's lookup can miss a record among timestamps that are far out of order
+  -- (csrc/lua_kafka/time_lookup.c). The whole partition would then be deleted.
   local may_be_hidden = not offset and start < log_end and not check.is_local(topic)
   if may_be_hidden then
     local range = { partition = p, from = start, to = log_end, isolation = "uncommitted" }
@@ -75,9 +74,7 @@ end
 function cuts.before(topic, name, before, partition)
   if partition then return { cut_of(topic, name, partition, before) } end
   local count, list = must(topic:partitions()), {}
-  if type(before) == "number" and count > 1 then
-    errors.fail("usage", NEEDS_PARTITION, name, count)
-  end
+  one_partition.check_position(topic, name, before)
   for p = 0, count - 1 do list[p + 1] = cut_of(topic, name, p, before) end
   return list
 end

@@ -9,6 +9,7 @@
 local Stalls = require "sediment.kafka.threaded.stalls"
 local closed = require "sediment.base.closed"
 local core = require "sediment.kafka.core"
+local mistakes = require "sediment.base.mistakes"
 local transient = require "sediment.base.transient"
 
 local Agents = {}
@@ -79,7 +80,11 @@ end
 -- The cause of a failure was recorded in the thread's own Lua state.
 local function results(ok, ...)
   if not ok then error(..., 0) end
-  local result, message, code = ...
+  local result, message, code, problem = ...
+  if result == nil and code == "mistake" then
+    mistakes.note(problem)
+    error(message, 0)
+  end
   if result == nil and transient.is_outage(code) then transient.note(message) end
   return ...
 end

@@ -1,4 +1,4 @@
--- Reads that can cover several partitions: those with `key`, `reverse` or the partition "all".
+-- Reads that can cover several partitions, or that have `key` or `reverse`.
 local Scan = require "sediment.topic.read.scan"
 local backward = require "sediment.topic.read.backward"
 local check = require "sediment.base.check"
@@ -6,6 +6,7 @@ local core = require "sediment.core"
 local errors = require "sediment.base.errors"
 local forward = require "sediment.topic.read.forward"
 local merge = require "sediment.topic.read.merge"
+local mistakes = require "sediment.base.mistakes"
 
 local partitions = {}
 
@@ -19,6 +20,11 @@ local ONE_OFFSET = "%s: an offset belongs to one partition, and the topic has %d
 ---@param problem string
 ---@param ... any the arguments of its format
 local function reject(problem, ...) check.refuse("records", 1, problem:format(...), 0) end
+
+--- Rejects a read that needs a partition, whatever its other options are.
+---@param problem string
+---@param ... any the arguments of its format
+local function reject_missing(problem, ...) reject("%s", mistakes.note(problem:format(...))) end
 
 -- ------------------------------------------------------------------------------------------ bounds
 
@@ -50,21 +56,26 @@ local function split_bound(name, bound, count)
   return offsets, time ~= nil and { time = time } or nil
 end
 
+---@param options table
+---@param count integer the partitions that the read covers
+local function reject_single_offsets(options, count)
+  if count == 1 then return end
+  for _, name in ipairs { "from", "to" } do
+    local is_offset = type(check.position(rawget(options, name))) == "number"
+    if is_offset then reject_missing(ONE_OFFSET, name, count) end
+  end
+end
+
 --- Returns the backend's options for each partition that a read covers. They are copies, because
 --- the program's loop may change its maps.
----@param backend sediment.read.backend
----@param log any
 ---@param options table
+---@param count? integer the topic's partitions, unless the options have chosen one
 ---@return table[]
-local function ranges_of(backend, log, options)
-  local chosen = rawget(options, "partition")
-  local numbers, count = { check.position(chosen) }, math.huge
-  if chosen == nil or chosen == "all" then
-    count = backend.life and errors.must(log:partitions()) or 1
-    for p = 0, count - 1 do numbers[p + 1] = p end
-  end
-  local starts, from = split_bound("from", rawget(options, "from"), count)
-  local ends, to = split_bound("to", rawget(options, "to"), count)
+local function ranges_of(options, count)
+  local numbers = { check.position(rawget(options, "partition")) }
+  for p = 0, (count or 0) - 1 do numbers[p + 1] = p end
+  local starts, from = split_bound("from", rawget(options, "from"), count or math.huge)
+  local ends, to = split_bound("to", rawget(options, "to"), count or math.huge)
   local ranges = {}
   for i, p in pairs(numbers) do
     local range = check.copy_with(options, "partition", p)
@@ -80,11 +91,13 @@ end
 ---@param backend sediment.read.backend
 ---@param log any
 ---@param options table
+---@param count integer the topic's partitions
 ---@return function iterator
 ---@return { close: function } reader
-function partitions.in_turn(backend, log, options)
-  if options.follow then reject(FOLLOW_ALL) end
-  local ranges, i = ranges_of(backend, log, options), 1
+function partitions.in_turn(backend, log, options, count)
+  if options.follow then reject_missing(FOLLOW_ALL) end
+  reject_single_offsets(options, count)
+  local ranges, i = ranges_of(options, count), 1
   local read, _, _, reader = backend.open(log, ranges[1])
   local has_reader = true
   local function iterate()
@@ -109,12 +122,10 @@ end
 ---@param options table
 ---@param count integer the partitions that the read covers
 local function check_mergeable(options, count)
-  for _, name in ipairs { "from", "to" } do
-    local is_offset = type(check.position(rawget(options, name))) == "number"
-    if is_offset then reject(ONE_OFFSET, name, count) end
-  end
-  -- The backend rejects follow with reverse.
-  if options.follow and not options.reverse then reject(FOLLOW_KEY, count) end
+  local follows = options.follow and not options.reverse -- The backend rejects both together.
+  if follows and options.key == nil then reject_missing(FOLLOW_ALL) end
+  reject_single_offsets(options, count)
+  if follows then reject_missing(FOLLOW_KEY, count) end
 end
 
 --- An integer stands for the key that `append` makes of it.
@@ -122,14 +133,15 @@ end
 ---@return any
 local function stored_key(key) return type(key) == "number" and core.key(key) or key end
 
---- Reads with `key` or `reverse`, and merges the partitions by timestamp.
+--- Applies `key` and `reverse`, and merges the partitions by timestamp.
 ---@param backend sediment.read.backend
 ---@param log any
 ---@param options table
+---@param count? integer the topic's partitions, unless the options have chosen one
 ---@return function iterator
-function partitions.merged(backend, log, options)
+function partitions.merged(backend, log, options, count)
   options = check.copy_with(options, "key", stored_key(rawget(options, "key")))
-  local ranges = ranges_of(backend, log, options)
+  local ranges = ranges_of(options, count)
   if #ranges > 1 then check_mergeable(options, #ranges) end
   local pace = options.key and backend.pacer and backend.pacer(log) or nil
   local new_iterator = options.reverse and backward.iterator or forward.iterator

@@ -1,5 +1,5 @@
--- A scan is one partition's part of a read with `key` or `reverse`. It fixes its offsets when it is
--- opened, and then reads them in windows.
+-- A scan is one partition's part of a merge, or of a read with `key` or `reverse`. It fixes its
+-- offsets when it is opened, and then reads them in windows.
 --
 -- A window is a range of offsets that is read forward into a list of bounded size, by a reader of
 -- its own. So a scan holds no file or connection between two records, however many partitions are
@@ -55,6 +55,9 @@ local OPENING_BYTES = 16 * 1024 -- A scan of these takes about as long as openin
 ---@return integer from
 ---@return integer to
 local function span_of(backend, log, options)
+  -- On a cluster, a plain reader would begin to fetch. Its span is the same in both directions.
+  local is_plain = options.key == nil and options.reverse == nil
+  if is_plain then options = check.copy_with(options, "reverse", true) end
   local _, _, _, reader = backend.open(log, options)
   local from, to, code = reader:span()
   reader:close()
