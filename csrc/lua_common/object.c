@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "base/clock.h"
-#include "lua_common/sdml.h"
+#include "lua_common/times.h"
 
 const char SDML_STORE[] = "sediment.store", SDML_TOPIC[] = "sediment.topic", SDML_PARTITION[] = "sediment.partition";
 const char SDML_READER[] = "sediment.reader", SDML_ROSTER[] = "sediment.roster";
@@ -184,7 +184,7 @@ typedef struct when {
 
 static int take_when(lua_State *L, int arg, int which, void *into) {
   when *w = into;
-  if (which == 0) w->now = sdml_int(L, arg, -1, "now");
+  if (which == 0) w->now = sdml_time(L, arg, -1, "now");
   else w->force = sdml_bool(L, arg, -1, "force");
   w->has_now = w->has_now || which == 0;
   return 0;

@@ -1,12 +1,11 @@
 /* Appends that are not waited for: what lua/sediment/kafka/append_async.lua is made of. */
 #include "lua_kafka/sheet.h"
 
-static int hand_over(lua_State *L, sdkl_topic *t, int64_t now, uint32_t number, int64_t *oldest) {
+static int hand_over(lua_State *L, sdkl_topic *t, int64_t now, uint32_t number) {
   sdm_record r;
   sdk_record record;
   sdml_append_options o = { .partition = SDM_ANY_PARTITION, .async = true, .size_limit = sdkl_size_limit, .target = t };
   int rc = sdml_gather_one(L, &t->gathered, now, &r, &o);
-  *oldest = sdml_oldest_timestamp(&r, 1, now);
   if (rc == 0) rc = sdkl_writable(t->store);
   if (rc == 0) rc = sdkl_record_of(t, &r, o.partition, &record);
   return rc == 0 ? sdk_pipeline_add(t->store->client, t->name, &record, number) : rc;
@@ -15,14 +14,13 @@ static int hand_over(lua_State *L, sdkl_topic *t, int64_t now, uint32_t number, 
 /* core.begin(topic, key, value, options, number) -> how many reports are there to be taken | nil, message, code. The arguments are append's, and on_done among
 ** the options; the number is what the report will have. */
 int sdkl_begin(lua_State *L) {
-  int64_t now, oldest = 0;
+  int64_t now;
   uint32_t number = (uint32_t)lua_tointeger(L, 5);
   lua_settop(L, 4);
   sdkl_topic *t = sdkl_timed_topic(L, &now);
-  int rc = number < SDKL_SHEET_BASE ? hand_over(L, t, now, number, &oldest) : sdm_fail(SDM_BUSY, "append_async: too many appends are in flight");
+  int rc = number < SDKL_SHEET_BASE ? hand_over(L, t, now, number) : sdm_fail(SDM_BUSY, "append_async: too many appends are in flight");
   if (rc < 0) return sdml_fail(L, rc);
   lua_pushinteger(L, (lua_Integer)sdk_pipeline_reports(t->store->client));
-  sdkl_check_age(L, t, oldest, now, false);
   return 1;
 }
 
@@ -49,7 +47,7 @@ static void note_in_flight(lua_State *L, int slot) {
 /* core.begin_in_sheet(topic, key, value, options, slots or false, sheet, on_done, reports)
 **   -> slot | nil, message, code | false and the number of reports, if the sheet has no room */
 static int begin_in_sheet(lua_State *L) {
-  int64_t now = 0, oldest = 0;
+  int64_t now = 0;
   sdkl_sheet *s = lua_toboolean(L, ARG_SLOTS) ? sdkl_sheet_check(L, ARG_SLOTS) : NULL;
   sdkl_topic *t = has_room(s) ? sdkl_timed_topic(L, &now) : sdkl_topic_self(L);
   if (!has_room(s)) {                     /* The clock may have filled it. */
@@ -57,12 +55,11 @@ static int begin_in_sheet(lua_State *L) {
     lua_pushinteger(L, sdkl_is_here(t->store) ? (lua_Integer)sdk_pipeline_reports(t->store->client) : 0);
     return 2;
   }
-  int slot = s->used, rc = hand_over(L, t, now, (uint32_t)(SDKL_SHEET_BASE + s->id * SDKL_SHEET_SLOTS + slot), &oldest);
+  int slot = s->used, rc = hand_over(L, t, now, (uint32_t)(SDKL_SHEET_BASE + s->id * SDKL_SHEET_SLOTS + slot));
   if (rc < 0) return sdml_fail(L, rc);
   s->partitions[s->used++] = SDKL_IN_FLIGHT;
   note_in_flight(L, slot);
   lua_pushinteger(L, slot);
-  sdkl_check_age(L, t, oldest, now, false);
   return 1;
 }
 

@@ -65,7 +65,6 @@ int sdkl_pack_record(lua_State *L) {
   lua_pushlstring(L, held->memory, total);
   sdml_drop(held);
   sdml_pushint(L, (int64_t)(size + FRAMING));
-  sdkl_check_age(L, t, sdml_oldest_timestamp(&r, 1, now), now, false);
   return 2;
 }
 

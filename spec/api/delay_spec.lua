@@ -24,20 +24,20 @@ end
 describe("the option delay", function()
   after_each(support.cleanup)
 
-  it("takes durations and milliseconds, and 0 or false for none", function()
+  it("takes durations, and 0 or false for none", function()
     local topic = support.topic {}
     local config = topic:describe()
-    for _, delay in ipairs { 1, 0.2, "250", "1m 30s", 0, "0s", false } do
+    for _, delay in ipairs { "1ms", "0.2ms", "250ms", "1m 30s", 0, "0s", false } do
       assert(topic:append(nil, "v", { delay = delay }))
     end
     assert.same({ 1, 1, 250, 90000, false, false, false }, delays(topic, support.now, 1))
     assert.same(config, topic:describe())
   end)
 
-  it("rejects other values, as core.duration_ms does", function()
+  it("rejects other values, as core.delay_ms does", function()
     local topic = support.topic {}
-    for _, bad in ipairs { -1, -0.5, 0 / 0, math.huge, 2 ^ 60, "-1", "soon", "", true } do
-      local ms, problem = core.duration_ms(bad)
+    for _, bad in ipairs { -1, -0.5, 0 / 0, math.huge, 2 ^ 60, "-1", "-1s", "soon", "", true } do
+      local ms, problem = core.delay_ms(bad)
       assert.is_nil(ms)
       for _, raised in ipairs {
         support.raised(topic.append, topic, "k", "v", { delay = bad }),
@@ -97,11 +97,9 @@ describe("the option delay", function()
     support.succeeded(produce("a.csv", "k,v\nc,3\n", "-k", "k", "--delay", "3h", "--ttl", "9h"))
     support.succeeded(produce("a.json", '{"a":1}', "--delay", "4h"))
     assert.same({ "", "", 0 }, { produce("lines", "a\n", "--delay", "0") })
-    assert.matches("--delay 18000000 is read as milliseconds, so records are due after 5",
-      (select(2, produce("lines", "a\n", "--delay", "18000000"))), 1, true)
     local _, stderr, status = produce("lines", "a\n", "--delay", "soon")
     assert.matches("--delay 'soon': a duration", stderr, 1, true)
     assert.not_equal(0, status)
-    assert.same({ 1, 1, 2, 3, 4, false, 5 }, delays(out, start, HOUR))
+    assert.same({ 1, 1, 2, 3, 4, false }, delays(out, start, HOUR))
   end)
 end)

@@ -1,6 +1,7 @@
 local commands = require "commands"
 local scripts = require "scripts"
 local support = require "support"
+local times = require "sediment.base.times"
 
 describe("the command's input", function()
   local directory, store
@@ -52,7 +53,7 @@ describe("the command's input", function()
     assert.equal("", (apply "return { t = { retention_ms = 604800000, segment_ms = '3600ms' } }"))
     assert.matches("write @1700000000000", (select(2, cat "@1700000000")))
     assert.matches("is an offset", (select(2, cat(tostring(os.time())))))
-    store:topic("t"):append("k", "v", { timestamp = 1700000000 })
+    store:topic("t"):append("k", "v", { timestamp = times.exact(1700000000) })
     assert.matches("looks like seconds", (select(2, cat "0")))
   end)
 
@@ -66,11 +67,11 @@ describe("the command's input", function()
         line[#line + 1] = time
         return (select(2, scripts.sediment((table.unpack or unpack)(line))))
       end
-      assert.matches("warning: " .. words[#words] .. " @1700000000 is in milliseconds and means",
-        stderr "@1700000000", 1, true)
+      assert.matches("is in seconds.*write @1700000000000", stderr "@1700000000")
       assert.matches("write @%d+000 %(milliseconds%)", stderr(tostring(os.time())))
       assert.matches("write a date as", stderr "@202403050000")
       assert.not_matches("warning", stderr "1970-01-05")
+      assert.not_matches("in seconds, but", stderr "1970-01-20")
     end
     local _, stderr =
       scripts.sediment(directory, "explain", "t", "--store=store", "--set=retention.ms=604800")

@@ -215,8 +215,8 @@ describe("sediment produce", function()
     reports(0, "deleted before their ttl ends", "a", "v", "-kk", "--ttl=30d")
   end)
 
-  it("says how it has read a number without a unit", function()
-    reports(0, "milliseconds, so keys expire after 3.6 s", "a", "v", "-kk", "--ttl=3600")
+  it("rejects or explains a number without a unit", function()
+    reports(2, "needs a unit", "a", "v", "-kk", "--ttl=3600")
     loads("k=v", "a", "v", "-kk", "--ttl=3600ms")
     reports(0, "so the key expired at 1970", "a", "v", "-kk", "-Hsediment.expires=1800000000")
     reports(0, "which is 1970-", "a.csv", "t\n17000000000", "--timestamp=t")
@@ -242,7 +242,7 @@ describe("sediment produce", function()
       assert.equal("", reports(1, reason, "a.json", '{"t":' .. number .. "}", "--timestamp=t"))
     end
     loads("nil=45413", "a.csv", "t\n45413", "--timestamp=t", "--value=t", "--timestamp-unit=ms")
-    reports(2, "pass a duration", "a", "v", "-kk", "--ttl=" .. os.time() .. "001")
+    reports(2, "needs a unit", "a", "v", "-kk", "--ttl=" .. os.time() .. "001")
     local event = '{"op":"c","after":{"id":1},"source":{"ts_ms":1700000000}}'
     reports(1, "--timestamp source.ts_ms --timestamp-unit s", "a", event, "-kid",
       "--changelog=debezium")

@@ -2,6 +2,7 @@ local commands = require "commands"
 local disk = require "disk"
 local scripts = require "scripts"
 local support = require "support"
+local times = require "sediment.base.times"
 
 describe("sediment produce", function()
   local directory, store, topic
@@ -164,7 +165,7 @@ describe("sediment produce", function()
       "\0\1\254\255",
       { headers = { { "a" }, { "\200", "\201b" }, { "a", "" } } }
     )
-    source:append('é\n"\\', nil, { timestamp = 1700000000 })
+    source:append('é\n"\\', nil, { timestamp = times.exact(1700000000) })
     source:append(nil, "", { timestamp = -1 })
     source:append("", "null", { timestamp = 0 })
     produce(

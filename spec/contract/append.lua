@@ -203,31 +203,3 @@ it("sets sediment.due under a scheduler, with sync", function()
   end
   assert.same({ 1, 1, 1, 2, 3 }, hours)
 end)
-
-it("logs once for each topic that a timestamp looks like seconds", function()
-  local options = { timestamp = 1700000000 }
-  for _, append in ipairs {
-    function(topic) return topic:append("k", "v", options) end,
-    function(topic) return topic:append_async("k", "v", options) end,
-    function(topic) return topic:append_batch { {}, { value = "v", timestamp = 1700000000 } } end,
-  } do
-    local topic, store, name = contract.topic { retention_ms = "30d" }
-    local lines = logged(function()
-      assert(append(topic) and append(topic) and append(assert(store:topic(name))))
-    end)
-    assert.equal(1, #lines)
-    assert.matches("1700000000.*looks like seconds", lines[1])
-    assert(topic:flush())
-  end
-end)
-
-it("logs a timestamp only once it is older than the retention", function()
-  local now, day_ms = os.time() * 1000, 86400000
-  local topic = contract.topic({ retention_ms = "30d" }, { clock = function() return now end })
-  local function lines_at(days)
-    local options = { timestamp = now - days * day_ms }
-    return logged(function() assert(topic:append("k", "v", options)) end)
-  end
-  assert.same({}, lines_at(29))
-  assert.matches("older than retention.ms %(2592000000%).* at once$", lines_at(31)[1])
-end)

@@ -1,5 +1,6 @@
 local fixture = require "job.fixture"
 local support = require "support"
+local times = require "sediment.base.times"
 
 local drain, fails, words = fixture.drain, fixture.fails, fixture.words
 local store, input, window, out
@@ -295,9 +296,13 @@ describe("a window", function()
     assert.matches("first results", drain(job({}, { group = "h" })).warnings[1])
   end)
 
-  it("warns about timestamps in seconds", function()
-    fill(("a%.0f"):format(support.now / 1000))
-    assert.matches("looks like seconds", drain(job()).warnings[1])
+  it("rejects a time in seconds from the script, but not from a stored record", function()
+    local seconds = math.floor(support.now / 1000)
+    local function add(r) window:add(r.key, { timestamp = seconds, value = 1 }, sum) end
+    assert(input:append("a", 1, { timestamp = times.exact(seconds) }))
+    assert(drain(job({}, { on_record = add })))
+    fill "a100"
+    assert.matches("timestamp: %d+ is in seconds", (select(2, drain(job({}, { on_record = add })))))
   end)
 
   it("stays idle beside late records, each of which is one dead letter", function()

@@ -26,11 +26,6 @@ describe("an append with an old timestamp", function()
     assert.equal(0, count(topic, nil, OLD) + count(topic, "v", { timestamp = -1 }))
   end)
 
-  it("is logged if it is in seconds, even while retention waits for a group", function()
-    local topic = support.topic({ retention_groups = { "g" } }, WEEK)
-    assert.equal(1, count(topic, "v", { timestamp = 1700000000 }))
-  end)
-
   it("is logged for a table's write", function()
     for _, shared in ipairs { false, true } do
       local _, store = support.topic({ cleanup_policy = "compact,delete" }, WEEK)

@@ -55,7 +55,7 @@ describe("a shared table on the system clock", function()
   end)
 
   it("gives a put the deadline of its ttl, in each form", function()
-    local TTLS = { [60000] = 60000, [60000.5] = 60001, ["1m"] = 60000, ["2h"] = 7200000 }
+    local TTLS = { ["60000.5ms"] = 60001, ["1m"] = 60000, ["2h"] = 7200000, ["1m 1s"] = 61000 }
     for _ = 1, 100 do -- LuaJIT compiles the loop.
       for ttl, ms in pairs(TTLS) do
         local offset = assert(state:put("k", "v", { ttl = ttl }))

@@ -28,10 +28,10 @@ describe("the option ttl", function()
       { record.value, record.headers })
   end)
 
-  it("takes durations and milliseconds, and false or math.huge for none", function()
+  it("takes durations, and false or math.huge for none", function()
     local topic = support.topic {}
-    for _, case in ipairs { { 1, 1 }, { 0.2, 1 }, { "250", 250 }, { "2 days", 172800000 },
-      { false }, { math.huge } } do
+    for _, case in ipairs { { "1ms", 1 }, { "0.2ms", 1 }, { "250.0ms", 250 },
+      { "2 days", 172800000 }, { false }, { math.huge } } do
       assert.equal(case[2], deadline_at(topic, topic:append("k", "v", { ttl = case[1] })))
     end
   end)
@@ -53,7 +53,7 @@ describe("the option ttl", function()
     local topic, store = support.topic {}
     local state = assert(store:table "t")
     for _, ttl in ipairs { 0, -1, 0 / 0, 1e300, "", "soon", "-5s", "1 month", "1s\0", true, {},
-      ("1"):rep(1e6) } do
+      "0ms", "1.ms", "999999999999999d", ("1"):rep(1e6) } do
       assert.matches("ttl: ", raised(topic.append, topic, "k", "v", { ttl = ttl }))
       assert.matches("ttl: ", raised(state.put, state, "k", "v", { ttl = ttl }))
       assert.matches("ttl: ", raised(state.add, state, "k", "v", { ttl = ttl }))

@@ -4,6 +4,7 @@
 #include "lua/table/range.h"
 #include "os/thread.h"
 #include "lua_common/old_appends.h"
+#include "lua_common/times.h"
 #include "store/table/append.h"
 #include "store/table/cut.h"
 #include "store/table/sweep.h"
@@ -184,6 +185,7 @@ void sdml_open_tables(lua_State *L) {
                                        {"wall_ms", wall_ms},
                                        {"ttl_ms", sdml_ttl_ms},
                                        {"duration_ms", sdml_duration_ms},
+                                       {"delay_ms", sdml_delay_ms},
                                        {"deadline", sdml_deadline_in},
                                        {NULL, NULL}};
   sdml_functions(L, functions);

@@ -6,20 +6,14 @@ local retention_groups = require "sediment.topic.retention_groups"
 local old_appends = {}
 
 local APPENDED = "sediment: warning: topic '%s': a record was appended with the timestamp %.0f"
-local TOO_OLD = ", which is older than retention.ms (%.0f), so retention can delete it at once"
-local SECONDS = "; that looks like seconds, but timestamps are milliseconds: use sediment.now()"
-
---- True for the years 1973 to 2286 in seconds, which all fall into early 1970 as milliseconds.
----@param n number
----@return boolean
-function old_appends.is_epoch_seconds(n) return n >= 1e8 and n < 1e10 end
+  .. ", which is older than retention.ms (%.0f), so retention can delete it at once"
 
 -- The age at which a topic deletes a record, if that is worth a warning.
-local function retention_of(config, is_seconds)
+local function retention_of(config)
   if not config["cleanup.policy"]:find "delete" or config["retention.ms"] < 0 then return nil end
   if config["message.timestamp.type"] == "LogAppendTime" then return nil end
   local may_be_kept = retention_groups.of(config)[1] or (config["policy.script"] or "") ~= ""
-  if may_be_kept and not is_seconds then return nil end
+  if may_be_kept then return nil end
   return config["retention.ms"]
 end
 
@@ -31,24 +25,17 @@ old_appends.is_silent = false
 ---@param topic any
 ---@param timestamp integer
 ---@param now integer
----@param may_wait boolean otherwise a cluster cannot be asked for the topic's config
 ---@return integer?
-function old_appends.report(life, topic, timestamp, now, may_wait)
+function old_appends.report(life, topic, timestamp, now)
   local name = tostring(topic):match "%((.*)%)"
   life.old_appends = life.old_appends or {}
   if old_appends.is_silent or life.old_appends[name] then return nil end
 
-  local line, is_seconds = APPENDED:format(name, timestamp), old_appends.is_epoch_seconds(timestamp)
-  local config = may_wait and topic:config()
-  if config then
-    local retention_ms = retention_of(config, is_seconds)
-    if not retention_ms or now - timestamp <= retention_ms then return retention_ms end
-    line = line .. TOO_OLD:format(retention_ms)
-  elseif not is_seconds then
-    return nil
-  end
+  local config = topic:config()
+  local retention_ms = config and retention_of(config)
+  if not retention_ms or now - timestamp <= retention_ms then return retention_ms end
   life.old_appends[name] = true
-  Scheduler.of(life):log(is_seconds and line .. SECONDS or line)
+  Scheduler.of(life):log(APPENDED:format(name, timestamp, retention_ms))
 end
 
 return old_appends

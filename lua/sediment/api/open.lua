@@ -6,6 +6,7 @@ local address = require "sediment.base.address"
 local check = require "sediment.base.check"
 local local_api = require "sediment.api.local"
 local opened = require "sediment.api.opened"
+local times = require "sediment.base.times"
 local registry = lazy.require "sediment.registry"
 
 local NO_CLUSTERS = "%s: stores on a Kafka cluster need the module sediment.kafka, which is "
@@ -28,6 +29,13 @@ local function open_plain(api, path, options, given)
   return opened.note(path, options, store)
 end
 
+-- Only the first result counts, so a clock that starts at 0 can run on.
+local function check_clock(options)
+  if type(options) ~= "table" or type(options.clock) ~= "function" then return end
+  local problem = times.problem("clock", (options.clock()))
+  if problem then check.refuse("open", 2, problem, 0) end
+end
+
 local function open(host_scheduler, ...)
   local path, options = ...
   local wrong = address.wrong(path)
@@ -35,6 +43,7 @@ local function open(host_scheduler, ...)
   local api, message, code = local_api --[[@as table?]], nil, nil
   if address.is_cluster(path) then api, message, code = load_cluster_api(path) end
   if not api then return nil, message, code end
+  check_clock(options)
   local_api.bind()
   local option = type(options) == "table" and options.scheduler or nil
   local given = nil

@@ -2,6 +2,7 @@
 --
 -- What has arrived is told by the end of the target's log, so it must be the first records of those that were sent. But librdkafka sends
 -- on behind what a broker has refused (2.0.2 also with enable.gapless.guarantee). So nothing goes in company that the configs may refuse.
+local times = require "sediment.base.times"
 
 local batches = {}
 
@@ -38,7 +39,7 @@ function batches.last(buffer, from, config, is_cluster)
   for i = from, buffer:fit(from, #buffer, room) do
     local record = buffer:record(i)
     local is_doubtful = doubts(record)
-    record.offset = nil
+    record.offset, record.timestamp = nil, times.exact(record.timestamp)
     if i == from or not is_doubtful then records[#records + 1] = record end
     if is_doubtful then break end
   end

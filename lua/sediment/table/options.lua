@@ -2,6 +2,7 @@
 local all = require "sediment.base.check"
 local format = require "sediment.format"
 local formats = require "sediment.table.values.formats"
+local times = require "sediment.base.times"
 
 local table_options = {}
 
@@ -57,7 +58,7 @@ end
 
 local function check_at(name, value)
   if type(value) ~= "table" or next(value) ~= "time" or next(value, "time") then return name .. ": { time = milliseconds } expected" end
-  return check_count("at.time", all.position(value.time))
+  return times.problem("at.time", value.time) or check_count("at.time", times.ms_of(value.time))
 end
 
 local EXCLUSIVE = {
@@ -116,7 +117,7 @@ function table_options.take(given, scheduler)
     shared = given.shared, follow = given.follow, format = all.keyword(given.format), cache_bytes = given.cache_bytes or CACHE_BYTES,
     ordered = given.ordered, offline = given.offline, is_fresh = getmetatable(given) == table_options.FRESH,
     prefix = given.prefix ~= "" and given.prefix or nil,
-    time = given.at and all.position(given.at.time),
+    time = given.at and times.ms_of(given.at.time),
     snapshot_name = given.snapshot == true and "" or given.snapshot,
     -- What decode made is no record's value, whatever the program says of its version.
     schema = formats.tag(given) .. " " .. (given.schema or ""),

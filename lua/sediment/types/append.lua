@@ -1,10 +1,10 @@
 ---@meta
 -- The records and options of appends.
 
---- A duration such as "30m", or milliseconds; false means no deadline.
+--- A duration such as "30m" or n .. "ms"; false and math.huge mean no deadline.
 ---@alias sediment.ttl string|number|false
 
---- A duration such as "5m", milliseconds, or a Unix time in milliseconds; 0 and false mean none.
+--- A duration such as "5m" or n .. "ms", or a Unix time in milliseconds; 0 and false mean none.
 ---@alias sediment.delay string|number|false|{ time: number }
 
 --- Pairs, or values by name.

@@ -77,11 +77,19 @@ function operations.delete(handle, key)
   return true
 end
 
+local last_option = { ttl = { ms = 0 } }
+
+-- The library's own form of a ttl needs no formatting. Most calls repeat the previous one.
+local function ttl_option(ms)
+  if last_option.ttl.ms ~= ms then last_option = { ttl = { ms = ms } } end
+  return last_option
+end
+
 function operations.set(handle, key, value, ms, flags)
   if not admits(handle, key) then return nil, "no memory" end
   local kind, payload = encoding.to_payload(value)
   local text = pack(kind, ms > 0 and clock(handle) + ms or 0, flags, payload)
-  must(handle.tbl:put(key, text, ms > 0 and { ttl = ms + handle.dict.stale_ms } or nil))
+  must(handle.tbl:put(key, text, ms > 0 and ttl_option(ms + handle.dict.stale_ms) or nil))
   return true
 end
 

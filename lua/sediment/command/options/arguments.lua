@@ -2,6 +2,7 @@
 local check = require "sediment.base.check"
 local core = require "sediment.core"
 local text = require "sediment.command.terminal.text"
+local times = require "sediment.base.times"
 
 local arguments = {}
 
@@ -45,6 +46,7 @@ local function ago(word)
   return ms and ms < 2 ^ 52 and math.floor(os.time() * 1000 - ms) or nil
 end
 
+local IN_SECONDS = "@%.0f is in seconds, but times are milliseconds; write @%.0f000"
 local WORDS = { earliest = "earliest", latest = "latest", committed = "committed" }
 
 -- What consumer:seek takes, or "committed". `expected` begins the advice for any other word.
@@ -53,6 +55,7 @@ local function parse_from(word, expected)
   local place = WORDS[check.keyword(word)] or arguments.whole(word)
   if place then return place end
   local ms, message = word:find "^@" and arguments.whole(word:sub(2)), nil
+  if times.is_in_seconds(ms) then return nil, IN_SECONDS:format(ms, ms) end
   if not ms then ms, message = ago(word) end
   if not ms and not message then ms, message = text.parse_time(word) end
   if ms then return { time = ms } end

@@ -1,6 +1,6 @@
 -- Reports input that is valid but may not do what the user expects.
 local cluster_configs = require "sediment.topic.cluster_configs"
-local is_epoch_seconds = require("sediment.api.old_appends").is_epoch_seconds
+local is_in_seconds = require("sediment.base.times").is_in_seconds
 local text = require "sediment.command.terminal.text"
 
 local notices = {}
@@ -59,7 +59,7 @@ local YEAR = 365 * 86400
 ---@param n number
 ---@return string?
 function notices.as_time(n)
-  local ms = is_epoch_seconds(n) and n * 1000 or n
+  local ms = is_in_seconds(n) and n * 1000 or n
   if math.abs(ms / 1000 - os.time()) > 10 * YEAR then return nil end
   return ("for the time %s, write @%.0f (milliseconds)"):format(text.time(ms), ms)
 end
@@ -75,9 +75,6 @@ local function doubt_about(position, word)
   if type(position) ~= "table" or not word:find "^%s*@" then return nil end
   local digits = ("%.0f"):format(position.time)
   local meaning = ("@%s is in milliseconds and means %s; "):format(digits, text.time(position.time))
-  if is_epoch_seconds(position.time) then
-    return meaning .. ("if it is in seconds, write @%s000"):format(digits)
-  end
   if require("sediment.command.options.time_format").of_compact_date(digits) then
     return meaning .. "write a date as 2026-10-30T12:00"
   end
@@ -96,7 +93,7 @@ end
 ---@param record { offset: integer, timestamp: integer }
 ---@return boolean warned
 function notices.timestamp(command, record)
-  if not is_epoch_seconds(record.timestamp) then return false end
+  if not is_in_seconds(record.timestamp) then return false end
   text.complain(command, ("warning: timestamp %.0f at offset %.0f looks like seconds; timestamps "
     .. "are milliseconds, so retention dates the record to 1970")
     :format(record.timestamp, record.offset))

@@ -2,20 +2,19 @@
 -- closing.lua closes the windows between records, so that a failure there is not the record's.
 local check = require "sediment.base.check"
 local input = require "sediment.job.window.input"
+local times = require "sediment.base.times"
 local to_key = require("sediment.table.class").to_key
 local transient = require "sediment.base.transient"
 local usage = require "sediment.base.usage"
 
 local floor, max, type = math.floor, math.max, type
+local SECONDS_END = times.SECONDS_END
 
 local LATE = "late record: its window from %s in '%s' has closed"
 local FUTURE = "record from the future: its timestamp, %.0f, is more than grace_ms after the " ..
   "clock, so it is treated as late in '%s'"
-local SECONDS = "a timestamp in the windows of '%s' looks like seconds; timestamps " ..
-  "are milliseconds, so it counts as a time in 1970"
 local UNKNOWN = "the clock has stepped back, and it is not known which windows of topic '%s' up to "
   .. "%s were emitted; the job can resume at that time, or at once with --from, which empties them"
-local DECADE_MS = 3650 * 86400000
 local UNDATED = "record without a timestamp: it is treated as late in '%s'"
 local TOMBSTONE = "the windows of '%s' skip records without a value, such as %s-%d@%.0f"
 
@@ -58,10 +57,6 @@ function windows.advance(self, time)
   if time < self.watermark + self.step then return end
   self.watermark, self.is_due, self.set.is_due = last_end_by(self, time), true, true
   self.contents:set_header(self)
-  local is_in_seconds = time >= 1e9 and math.abs(time * 1000 - self.set.clock) < DECADE_MS
-  if self.has_warned or not is_in_seconds then return end
-  self.has_warned = true
-  self.set.run.notify(SECONDS:format(self.name), "warning")
 end
 
 local function date(ms) return os.date("!%Y-%m-%dT%H:%M:%SZ", math.floor(ms / 1000)) end
@@ -98,6 +93,13 @@ local function check_arguments(self, record, fold)
   self.set.outbox:check_caller()
 end
 
+-- A stored record with a time in seconds passes, and so does what the script derives from it.
+local function check_unit(self, timestamp)
+  local problem = times.problem("timestamp", timestamp)
+  local stored = problem and self.set.outliers:current_record()
+  if stored and not times.is_in_seconds(stored.timestamp) then usage.reject("add", 2, problem) end
+end
+
 local function is_from_log(record) return record.offset and record.partition and record.topic end
 
 -- Maintenance appends a tombstone for each key that expires, which would count as a second event.
@@ -121,6 +123,7 @@ function Window:add(key, record, fold)
   if self.set.headers and input.is_renewal(self.set) then return true end
   if record.value == nil and is_from_log(record) then return skip_tombstone(self, record) end
   local timestamp, step = record.timestamp, self.step
+  if timestamp < SECONDS_END then check_unit(self, timestamp) end
   if timestamp < 0 or timestamp ~= timestamp then
     return late(self, key, record, "undated", UNDATED:format(self.name))
   end

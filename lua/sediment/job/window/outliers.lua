@@ -103,6 +103,13 @@ local function is_ahead(self, window, lead)
   return true
 end
 
+--- The input record that the script is handling, as it is stored.
+---@return table?
+function Outliers:current_record()
+  local span = self.run.calling
+  return span and self.run.source.buffer:record(self.run.output.index, span.topic, span.partition)
+end
+
 --- Whether a time that the script adds for the record that it is handling is an outlier.
 ---@param window table
 ---@param timestamp number
@@ -110,7 +117,7 @@ end
 ---@return boolean
 function Outliers:is_current(window, timestamp, previous)
   local span, source, index = self.run.calling, self.run.source, self.run.output.index
-  local record = span and source.buffer:record(index, span.topic, span.partition)
+  local record = self:current_record()
   if not record then return false end
   if record.timestamp ~= timestamp then
     return record.timestamp >= 0
