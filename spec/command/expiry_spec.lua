@@ -36,7 +36,7 @@ describe("the command, with deadlines", function()
   it("rejects a bad --ttl, and records without keys", function()
     assert(store:topic("plain", {}))
     commands.write("x\n", "lines")
-    local cases = { soon = "a duration", ["0"] = "more than 0", ["1s"] = "needs a key" }
+    local cases = { soon = "a duration", ["0s"] = "more than 0", ["1s"] = "needs a key" }
     for ttl, expected in pairs(cases) do
       local _, stderr, status = command("produce", "plain", "lines", "--ttl", ttl)
       assert.matches(expected, stderr)

@@ -73,7 +73,7 @@ local function run_history(seed)
       if (deadlines[key] or math.huge) <= now then note(events, key, nil) end
       note(events, key, step .. " ")
       assert(WRITES[choice > 12 and 2 or random(3)](key, step .. " ", options))
-      deadlines[key] = options and now + options.ttl or math.huge
+      deadlines[key] = options and now + 1000 or math.huge
     elseif choice <= 25 and deadlines[key] then
       assert(topic:append(key, nil))
       note(events, key, nil)

@@ -30,6 +30,11 @@ function remote.write_with_ttl(worker, step)
   -- The option overrides the header's deadline, which has long passed.
   local headers = step.headers and { { "sediment.expires", "5" } }
   local options = { ttl = step.ttl and ("%.0fms"):format(step.ttl) or false, headers = headers }
+  -- The model notices if one of these writes anything.
+  for _, misread in ipairs { { ttl = 60 }, { timestamp = 1700000000 } } do
+    local has_returned, offset = pcall(state[step.method], state, step.key, value, misread)
+    assert(not (has_returned and offset), "a number in an unknown unit was accepted")
+  end
   worker.must(state[step.method](state, step.key, value, options))
 end
 
