@@ -2,6 +2,7 @@
 #include "lua/table/dict.h"
 #include "lua/table/range.h"
 #include "lua/transaction/transaction.h"
+#include "lua_common/times.h"
 #include "os/signals.h"
 
 typedef void any_function(void);
@@ -35,6 +36,7 @@ static const struct {
     {"transaction_put_number", (any_function *)sdml_ffi_transaction_put_number},
     {"transaction_read", (any_function *)sdml_ffi_transaction_read},
     {"transaction_start", (any_function *)sdml_ffi_transaction_start},
+    {"ttl_ms", (any_function *)sdml_ffi_ttl_ms},
 };
 
 /* core.failure(code) -> nil, message, code of an FFI call that has just failed */

@@ -15,6 +15,6 @@ static inline int64_t sdml_oldest_timestamp(const sdm_record *records, size_t co
 
 /* For the topic at index 1. Returns the age up to which its records need no further report. It runs
 ** Lua code, but raises nothing, because the append has succeeded. */
-int64_t sdml_report_old_append(lua_State *L, int64_t timestamp, int64_t now, bool may_wait);
+int64_t sdml_report_old_append(lua_State *L, int64_t timestamp, int64_t now);
 
 #endif

@@ -23,4 +23,7 @@ int64_t sdml_time(lua_State *L, int arg, int index, const char *name);
 /* core.delay_ms(duration) -> milliseconds, which can be 0 | nil, what is wrong */
 int sdml_delay_ms(lua_State *L);
 
+/* The milliseconds of a ttl such as "30m" or n .. "ms"; 0 if core.ttl_ms must decide. */
+double sdml_ffi_ttl_ms(const char *text, int size);
+
 #endif

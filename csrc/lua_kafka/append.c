@@ -114,7 +114,7 @@ int sdkl_topic_append(lua_State *L) {
   if (rc == 0) rc = wait_for_reports(L, t->store, a, &done);
   int pushed = end(L, a, rc);
   if (rc < 0) return pushed;
-  sdkl_check_age(L, t, sdml_oldest_timestamp(&r, 1, now), now, true);
+  sdkl_check_age(L, t, sdml_oldest_timestamp(&r, 1, now), now);
   sdml_pushint(L, done.first);
   sdml_pushint(L, done.partition);
   return 2;
@@ -197,7 +197,7 @@ static int append_batch(lua_State *L) {
   if (rc == 0) rc = wait_for_reports(L, t->store, a, &done);
   int pushed = end(L, a, rc);
   if (rc < 0) return pushed;
-  sdkl_check_age(L, t, oldest, now, true);
+  sdkl_check_age(L, t, oldest, now);
   sdml_pushint(L, done.first);
   sdml_pushint(L, done.last);
   return 2;

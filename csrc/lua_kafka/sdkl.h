@@ -39,14 +39,12 @@ typedef struct sdkl_topic {
   int64_t checked_age_ms;                 /* records up to this age need no report */
 } sdkl_topic;
 
-/* After an append to the topic at index 1. A call that cannot wait for the topic's config reports
-** only a timestamp in seconds, and recent timestamps cost no request. */
-static inline void sdkl_check_age(lua_State *L, sdkl_topic *t, int64_t oldest, int64_t now,
-                                  bool may_wait) {
-  const int64_t recent_ms = 60000, seconds_end = 10000000000;
+/* After an append to the topic at index 1 that may wait for the topic's config. Recent timestamps
+** cost no request. */
+static inline void sdkl_check_age(lua_State *L, sdkl_topic *t, int64_t oldest, int64_t now) {
+  const int64_t recent_ms = 60000;
   if (now - oldest <= recent_ms || now - oldest <= t->checked_age_ms) return;
-  if (!may_wait && oldest >= seconds_end) return;
-  t->checked_age_ms = sdml_report_old_append(L, oldest, now, may_wait);
+  t->checked_age_ms = sdml_report_old_append(L, oldest, now);
 }
 
 /* ---- store.c ---- */

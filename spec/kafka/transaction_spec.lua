@@ -110,7 +110,8 @@ describe("a transaction on a cluster", function()
     real.fails("unsupported", run(function(tx) tx:get(state, "k") end))
     real.fails("unsupported", run(function(tx) tx:put(state, "k", "v", { if_offset = false }) end))
     for _, method in ipairs { "add", "incr", "expire", "range" } do
-      real.fails("unsupported", run(function(tx) tx[method](tx, state, "k", 1) end))
+      local argument = method == "expire" and "1s" or 1
+      real.fails("unsupported", run(function(tx) tx[method](tx, state, "k", argument) end))
     end
     real.fails("unsupported", run(function(tx) tx:put(state, "k", "v", { keep_ttl = true }) end))
     real.fails("aborted", run(function(tx) tx:abort() end))

@@ -1,6 +1,7 @@
 -- What the methods of consumers take and say, here and on a Kafka cluster. What is wrong is raised at the caller of the method that asks.
 local check = require "sediment.base.check"
 local records = require "sediment.format.records"
+local times = require "sediment.base.times"
 
 local consumer_options = {}
 
@@ -65,11 +66,14 @@ end
 --- Where a seek is to go.
 function consumer_options.target(to)
   to = check.position(check.keyword(to))
-  local is_time = type(to) == "table" and check.whole(check.position(to.time)) and next(to, next(to)) == nil
+  local is_time = type(to) == "table" and check.whole(times.ms_of(to.time)) and next(to, next(to)) == nil
   if to ~= "earliest" and to ~= "latest" and not is_time and not (check.whole(to) and to >= 0) then
     check.refuse("seek", 3, "an offset, \"earliest\", \"latest\" or {time = ms} expected, got " .. check.shown(to), 2)
   end
-  return is_time and { time = check.position(to.time) } or to
+  if not is_time then return to end
+  local problem = times.problem("time", to.time)
+  if problem then check.refuse("seek", 3, problem, 2) end
+  return { time = times.ms_of(to.time) }
 end
 
 --- Why a place, { topic =, partition = }, cannot go on where it stands; offset nil: it stands nowhere.

@@ -8,6 +8,7 @@ local core = require "sediment.kafka.core"
 local expired = require "sediment.metadata.expired"
 local expiry = require "sediment.table.rules.expiry_events"
 local partitioning = require "sediment.table.rules.partitioning"
+local times = require "sediment.base.times"
 local to_key = require("sediment.core").key
 local transaction = require "sediment.transaction"
 local transient = require "sediment.base.transient"
@@ -124,7 +125,7 @@ local function show_expiry(self, entry, writer, tbl, key, timestamp)
   if not deadline then return true end
   local p = tbl.locate(tbl, key)
   entry.partitions_of[key] = { [p] = true }
-  local options = { timestamp = deadline, headers = expired.HEADERS, partition = p }
+  local options = { timestamp = times.exact(deadline), headers = expired.HEADERS, partition = p }
   return add(self, "delete", writer, key, nil, options)
 end
 

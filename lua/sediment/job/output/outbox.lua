@@ -12,6 +12,7 @@ local errors = require "sediment.base.errors"
 local callback_writes = require "sediment.job.output.callback_writes"
 local size_limits = require "sediment.job.output.size_limits"
 local small_integers = require "sediment.table.values.small_integers"
+local times = require "sediment.base.times"
 local transaction = require "sediment.transaction"
 local transient = require "sediment.base.transient"
 local usage = require "sediment.base.usage"
@@ -234,6 +235,7 @@ local function plain_timestamp(target, options)
   local name, timestamp = next(options)
   if name ~= "timestamp" or next(options, name) ~= nil then return false end
   if not check.whole(timestamp) or timestamp < 0 or timestamp >= 2 ^ 53 then return false end
+  if times.is_in_seconds(timestamp) then return false end
   return target:accepts_time(timestamp) and timestamp
 end
 
@@ -382,7 +384,7 @@ local function options_of(target, version, now)
   if not at or version.previous.deadline > now + COMMIT_MS then return options end
   if options and options.timestamp then return options end
   if not target:accepts_time(at - COMMIT_MS) then return options end
-  return check.copy_with(options or {}, "timestamp", at)
+  return check.copy_with(options or {}, "timestamp", times.exact(at))
 end
 
 -- A broker applies max.message.bytes to each batch.
