@@ -1,5 +1,5 @@
--- The rule that a time from 1e9 to 1e10 is in seconds, and so a usage error. csrc/lua_common/times.c
--- applies it to the arguments of the C modules.
+-- The rule that a time from 1e9 to 1e10 is in seconds, and so a usage error.
+-- csrc/lua_common/times.c applies it to the arguments of the C modules.
 local check = require "sediment.base.check"
 
 local times = {}
