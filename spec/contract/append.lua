@@ -1,6 +1,5 @@
 -- append and append_batch: results, what is read back, where records go, what is refused.
 local contract = require "contract.store"
-local logged = require "logged"
 local support = require "support"
 
 local fails, raised = contract.fails, support.raised

@@ -8,7 +8,7 @@ local target_expiries = require "sediment.copy.target_expiries"
 local source_check = require "sediment.copy.source_check"
 local Journal = require "sediment.copy.journal"
 local reader = require "sediment.copy.reader"
-local times = require "sediment.base.times"
+local exact_time = require("sediment.base.times").exact
 
 local fail, must = errors.fail, errors.must
 
@@ -288,7 +288,7 @@ end
 
 local function append_one(self, i)
   local record, first, message, code = buffer:record(i), nil, nil, nil
-  record.offset, record.timestamp = nil, times.exact(record.timestamp)
+  record.offset, record.timestamp = nil, exact_time(record.timestamp)
   if buffer:codec() then first, message, code = send(self, i, i, self.target.is_cluster and { record }, true) end
   -- A codec can make a record larger, and a cluster's client may lack it.
   if not first and (not code or PICKY[code]) then
