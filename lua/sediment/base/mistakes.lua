@@ -4,12 +4,12 @@
 --
 -- Only the message survives a script's `assert` or `error`, so each mistake is recorded where it is
 -- found. The text of a record can therefore not pass for one.
-local core = require "sediment.core"
+local errors = require "sediment.base.errors"
 
 local mistakes = {}
 
 -- The C modules record their mistakes in the same field (sdml_note_mistake).
-local shared = getmetatable(core.error("", ""))
+local shared = getmetatable(errors.new("", ""))
 
 --- Records a mistake that the caller is about to raise, alone or as part of a message.
 ---@param problem string
