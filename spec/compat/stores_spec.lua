@@ -66,7 +66,8 @@ local function describe_fixture(archive, boot)
     else
       assert.equal(31, offset)
     end
-    assert.equal("buffered=0 new=record", support.words(events:records { from = 30 }))
+    local last = support.words(events:records { partition = 0, from = 30 })
+    assert.equal("buffered=0 new=record", last)
   end)
 
   it("restores a table from its snapshot", function()

@@ -53,7 +53,7 @@ function World:create(site)
   self:with(site, function(store)
     assert(real.await(60, function()
       local topic = store:topic(self.topic, self.config)
-      return topic and topic:latest() == 0
+      return topic and topic:latest(0) == 0
     end))
   end)
 end
