@@ -30,6 +30,7 @@ static const struct {
     {"transaction_clear", (any_function *)sdml_ffi_transaction_clear},
     {"transaction_commit", (any_function *)sdml_ffi_transaction_commit},
     {"transaction_get", (any_function *)sdml_ffi_transaction_get},
+    {"transaction_guard", (any_function *)sdml_ffi_transaction_guard},
     {"transaction_incr", (any_function *)sdml_ffi_transaction_incr},
     {"transaction_owns", (any_function *)sdml_ffi_transaction_owns},
     {"transaction_put", (any_function *)sdml_ffi_transaction_put},

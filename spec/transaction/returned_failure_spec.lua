@@ -1,15 +1,16 @@
-local logged = require "logged"
+local core = require "sediment.core"
+local jobs = require "job.fixture"
 local support = require "support"
 
 describe("a transaction whose function returns nil and a message", function()
   local store, accounts, events
 
   before_each(function()
-    store = support.open()
-    accounts, events = assert(store:kv "accounts"), assert(store:topic("events", {}))
-    assert(store:transaction(function(tx) tx:put(accounts, "a", 100) end))
+    store, events = jobs.begin()
+    accounts = assert(store:kv "accounts")
+    assert(accounts:put("a", 100) and events:append("k", "v"))
   end)
-  after_each(support.cleanup)
+  after_each(jobs.cleanup)
 
   for name, write in pairs {
     put = function(tx) tx:put(accounts, "a", "1") end,
@@ -18,52 +19,62 @@ describe("a transaction whose function returns nil and a message", function()
     expire = function(tx) tx:expire(accounts, "a", "1h") end,
     append = function(tx) tx:append(events, "k", "v") end,
     commit_offsets = function(tx)
-      local consumer = assert(store:consumer { group = "g", topics = { "events" } })
-      assert(events:append("k", "v") and consumer:poll { timeout_ms = 0 })
+      local consumer = assert(store:consumer { group = "g", topics = { "t" } })
+      assert(consumer:poll { timeout_ms = 0 })
       tx:commit_offsets(consumer)
     end,
+    ack = function(tx) tx:ack(assert(store:queue("t", { group = "q" }):take())) end,
   } do
-    it("commits its " .. name .. ", and warns", function()
-      local lines = logged(function()
-        assert.same({ true, nil, "no funds" }, { store:transaction(function(tx)
-          write(tx)
-          return nil, "no funds"
-        end) })
-      end)
-      assert.equal(1, #lines)
-      assert.matches("^sediment: warning: .*tx:abort", lines[1])
+    it("discards its " .. name, function()
+      assert.same({ nil, "no funds", "aborted" }, { store:transaction(function(tx)
+        write(tx)
+        return nil, "no funds"
+      end) })
+      assert.same({ "100", math.huge, 1 }, { accounts:get "a", accounts:ttl "a", events:latest() })
+      if name == "ack" then assert.equal(1, store:queue("t", { group = "q" }):stats().leased) end
     end)
   end
 
-  it("warns of false and a message too", function()
-    assert.equal(1, #logged(function()
-      assert(store:transaction(function(tx) return false, tx:put(accounts, "a", 1) and "no" end))
-    end))
+  it("also aborts after false, and with an error object", function()
+    local failure = core.error("no funds", "io")
+    assert.same({ nil, failure, "aborted" }, { store:transaction(function(tx)
+      return false, tx:put(accounts, "a", 1) and failure
+    end) })
+    assert.equal("100", accounts:get "a")
   end)
 
-  it("warns once, in the log of its scheduler", function()
-    local lines = {}
-    local host = { wait = error, spawn = function() end }
-    function host.log(line) lines[#lines + 1] = line end
-    local hosted = support.open(nil, { scheduler = host })
-    local counts = assert(hosted:kv "counts")
-    assert(counts:put("n", 0))
-    for _ = 1, 300 do
-      assert(hosted:transaction(function(tx) return nil, "at " .. tx:incr(counts, "n") end))
-    end
-    assert.same({ 1, "300" }, { #lines, counts:get "n" })
+  it("runs again if what it has read has changed", function()
+    local other = assert(support.open(jobs.path):kv "accounts")
+    assert(store:transaction(function(tx)
+      if tx:incr(accounts, "a", -500) >= 0 then return end
+      assert(other:put("a", 600))
+      return nil, "no funds"
+    end))
+    assert.equal("100", accounts:get "a")
   end)
 
-  it("does not warn without a write or a commit, nor of other results", function()
-    assert.same({}, logged(function()
-      for _, f in ipairs {
-        function(tx) return nil, tx:get(accounts, "a") end,
-        function(tx) return nil, tx:put(accounts, "a", 1) and tx:abort "no funds" end,
-        function(tx) return tx:put(accounts, "a", 1) and nil end,
-        function(tx) return nil, tx:put(accounts, "a", 1) and nil end,
-        function(tx) return nil, tx:incr(accounts, "a") end,
-        function(tx) return false, tx:incr(accounts, "a") end,
-      } do store:transaction(f) end
-    end))
+  it("keeps its results if it has not written", function()
+    assert.same({ true, nil, "100" },
+      { store:transaction(function(tx) return tx:get(accounts, "b"), tx:get(accounts, "a") end) })
+  end)
+
+  it("commits if the second result is a number", function()
+    assert.same({ true, false, 101 },
+      { store:transaction(function(tx) return false, tx:incr(accounts, "a") end) })
+    assert.equal("101", accounts:get "a")
+  end)
+
+  it("discards what an exactly-once job has written to its own table", function()
+    local own, results
+    assert(jobs.drain {
+      group = "g", topics = { "t" }, tables = { seen = {} },
+      init = function(_, given) own = given end,
+      on_record = function(_, db)
+        assert(db.seen:put("k", "kept"))
+        results = { own:transaction(function() return nil, db.seen:put("k", "lost") and "no" end) }
+      end,
+    })
+    assert.same({ nil, "no", "aborted" }, results)
+    assert.same({ k = "kept" }, jobs.contents "seen")
   end)
 end)

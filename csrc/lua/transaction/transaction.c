@@ -30,16 +30,27 @@ static int buffer_new(lua_State *L) {
   return rc < 0 ? sdml_fail(L, rc) : 1;
 }
 
+static void set_guarding(buffer *b, bool is_guarding) {
+  if (b->is_guarding == is_guarding) return;
+  b->is_guarding = is_guarding;
+  b->store->guards += is_guarding ? 1 : -1;
+}
+
+static int buffer_guard(lua_State *L) {
+  set_guarding(sdml_self(L, SDML_TRANSACTION), true);
+  return 0;
+}
+
 static int buffer_gc(lua_State *L) {
   buffer *b = sdml_self(L, SDML_TRANSACTION);
+  set_guarding(b, false);
   sdm_transaction_free(b->tx);
   b->tx = NULL;
   return 0;
 }
 
 static int buffer_clear(lua_State *L) {
-  buffer *b = sdml_self(L, SDML_TRANSACTION);
-  if (b->tx) sdm_transaction_clear(b->tx);
+  sdml_ffi_transaction_clear(sdml_self(L, SDML_TRANSACTION));
   return 0;
 }
 
@@ -330,7 +341,10 @@ int sdml_ffi_transaction_apply(const buffer *b, sdml_map *m) {
   return count > 0 ? apply(m, topic, records, partitions, count) : SDML_TRANSACTION_DECLINED;
 }
 
-void sdml_ffi_transaction_clear(const buffer *b) {
+void sdml_ffi_transaction_guard(buffer *b) { set_guarding(b, true); }
+
+void sdml_ffi_transaction_clear(buffer *b) {
+  set_guarding(b, false);
   if (b->tx) sdm_transaction_clear(b->tx);
 }
 
@@ -342,6 +356,7 @@ void sdml_add_transactions(lua_State *L) {
   static const luaL_Reg methods[] = {{"cut", buffer_cut},
                                      {"positions", buffer_positions},
                                      {"clear", buffer_clear},
+                                     {"guard", buffer_guard},
                                      {"owns", buffer_owns},
                                      {"starts", buffer_starts},
                                      {"read_from", buffer_read_from},

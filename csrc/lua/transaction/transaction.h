@@ -11,6 +11,7 @@ typedef struct sdml_transaction {
   sdml_object object;
   struct sdm_transaction *tx;
   sdml_store *store; /* kept alive by the companion */
+  bool is_guarding;  /* it is one of the store's `guards` */
 } sdml_transaction;
 
 enum { SDML_TRANSACTION_DECLINED = 1000, SDML_TRANSACTION_FLUSH_DUE = 100 };
@@ -31,7 +32,9 @@ int sdml_ffi_transaction_commit(const sdml_transaction *b);
 /* Returns a sdm_table_status or an error. */
 int sdml_ffi_transaction_apply(const sdml_transaction *b, sdml_map *m);
 
-void sdml_ffi_transaction_clear(const sdml_transaction *b);
+/* Until the buffer is cleared or collected, the store's short paths decline every write. */
+void sdml_ffi_transaction_guard(sdml_transaction *b);
+void sdml_ffi_transaction_clear(sdml_transaction *b);
 
 /* ---- direct.c, where each function has its own result for declining ---- */
 

@@ -5,6 +5,7 @@
 --
 -- A poll is a run's own if it is made by the run's coroutine, or by one that this has resumed.
 -- strays.lua has the polls of other coroutines.
+local bypass = require "sediment.base.bypass"
 local fiber_id = require "sediment.scheduler.fiber_id"
 local strays = require "sediment.consumer.strays"
 
@@ -25,19 +26,15 @@ local claims = { rewind = strays.rewind }
 ---@field outer sediment.claimant|false the one whose function has started it
 ---@field fiber integer
 ---@field serial integer
+---@field guard integer|false see base/bypass.lua
 
 local WEAK = { __mode = "kv" }
 
-local function running() return coroutine.running() or true end
+local is_of_request, running = bypass.is_of_request, bypass.running
 
 local function has_resumed_us(attempt)
   if attempt.fiber ~= fiber_id() then return false end
   return attempt.thread == true or select(2, pcall(coroutine.status, attempt.thread)) == "normal"
-end
-
--- nginx reuses the coroutine of a request that has exited.
-local function is_of_request(attempt)
-  return not attempt.request_of or attempt.request_of() == attempt.request
 end
 
 --- Call it instead of `enter` for an attempt whose function never polls, if `life` has strays.
@@ -65,6 +62,7 @@ function claims.enter(life, attempt, scheduler)
   if life.strays then claims.pass(life) end
   attempt.thread = thread
   attempt.serial = serial
+  attempt.guard = bypass.epoch
   attempt.fiber = fiber_id()
   attempt.outer = outer and is_of_request(outer) and outer or false
   attempt.request_of = request_of

@@ -1,6 +1,7 @@
 -- An attempt of store:transaction on a cluster. It buffers the writes, and its commit sends them as
 -- one Kafka transaction. Nothing is read, so there are no conflicts.
 local access = require "sediment.table.rules.access"
+local bypass = require "sediment.base.bypass"
 local conditional = require "sediment.table.rules.conditional_writes"
 local check = require "sediment.base.check"
 local claims = require "sediment.consumer.claims"
@@ -237,6 +238,7 @@ function attempts.begin(variant, store, client, runs_function)
   local life = core.life(client)
   if life.readonly then return nil, "the store was opened with readonly = true", "readonly" end
   if not life.transactional_id then return nil, NO_ID, "unsupported" end
+  if runs_function then bypass.check_nesting(life) end
   local attempt = setmetatable({
     variant = variant, store = store, life = life, id = life.transactional_id,
     timeout_ms = core.timeout_ms(client, true), began_ms = core.monotonic_ms(),

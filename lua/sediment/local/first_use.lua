@@ -1,6 +1,7 @@
 -- Appends for callers that yield and then flush. The first append to a partition reserves offsets,
 -- and a topic's first ttl changes its configs. Both sync, so a thread does them beforehand.
 local append_queue = require "sediment.scheduler.append_queue"
+local bypass = require "sediment.base.bypass"
 local check = require "sediment.base.check"
 local closed = require "sediment.base.closed"
 local core = require "sediment.core"
@@ -91,6 +92,9 @@ local function make(append)
     or { core.pcall_unflushed(append.topic, append.call, append.records, append.options) }
 end
 
+-- Any coroutine may make an append that has waited.
+local function make_later(append) bypass.allow(make, append) end
+
 local function copy(value, depth)
   if type(value) ~= "table" or depth == 0 then return value end
   local result = {}
@@ -120,7 +124,7 @@ function first_use.append(append)
   if not key and partition == nil then
     append.options.partition = core.next_partition(topic, nil, true)
   end
-  append.topic_id, append.is_ready, append.make = core.topic_id(topic), is_ready, make
+  append.topic_id, append.is_ready, append.make = core.topic_id(topic), is_ready, make_later
   append_queue.add(append)
 end
 

@@ -11,7 +11,7 @@ local calls = {
   add = function(buffer, topic, key, value, p) return add(topic, key, value, nil, buffer, p) end,
   apply = methods.apply, clear = methods.clear, commit = methods.commit, owns = methods.owns,
   read = methods.read, start = core.transaction_start, get = core.transaction_get,
-  put = core.transaction_put, incr = core.transaction_incr,
+  put = core.transaction_put, incr = core.transaction_incr, guard = methods.guard,
 }
 calls.add_integer = calls.add
 if not compiled.ffi then return calls end
@@ -29,7 +29,7 @@ local ffi_add_integer = bind("add_integer", "int", ", void *, const char *, int,
 local ffi_read = bind("read", "int", ", void *, const char *, int, int")
 local ffi_apply = bind("apply", "int", ", void *")
 local ffi_owns, ffi_commit = bind("owns", "int", ", void *"), bind("commit", "int", "")
-local ffi_clear = bind("clear", "void", "")
+local ffi_clear, ffi_guard = bind("clear", "void", ""), bind("guard", "void", "")
 local ffi_start = bind("start", "int", ", void *, bool")
 local ffi_get = bind("get", "int", ", void *, const char *, int, char *, int")
 local ffi_put = bind("put", "int", ", void *, bool, const char *, size_t, const char *, size_t")
@@ -59,6 +59,8 @@ function fast.apply(buffer, topic, map)
 end
 
 function fast.clear(buffer) ffi_clear(buffer) end
+
+function fast.guard(buffer) ffi_guard(buffer) end
 
 function fast.commit(buffer, store)
   local status = ffi_commit(buffer)

@@ -81,6 +81,7 @@ local ENTANGLED = "on_change has used a key of table %s after a write that was t
 ---@field unchecked table<string, string>|false with the next: see unchecked_errors.lua
 ---@field life table of the store
 ---@field reported table<string, true>
+---@field transactions table stands in for a store's life in consumer/claims.lua
 ---@field followers table[] the script's tables that work in the background
 ---@field pace? fun()|false lets other coroutines run during long work
 ---@field on_table? fun(tbl: table) is called with each table that the script opens
@@ -103,7 +104,7 @@ function Outbox.new(store)
     since = transient.checkpoint(), followers = {}, tables = setmetatable({}, WEAK_KEYS),
     -- A missing field would be looked up in the class for each record.
     thread = false, on_full = false, observed = false, has_callbacks = false, pace = false,
-    is_in_hook = false,
+    is_in_hook = false, transactions = {},
   }, Outbox)
 end
 

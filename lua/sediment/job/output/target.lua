@@ -1,5 +1,6 @@
 -- A topic that an exactly-once job uses, and whether it would accept a record. An accepted record
 -- costs no request: a cluster is asked again only before one is rejected.
+local bypass = require "sediment.base.bypass"
 local check = require "sediment.base.check"
 local record_size = require "sediment.topic.record_size"
 local usage = require "sediment.base.usage"
@@ -137,10 +138,11 @@ end
 
 -- Lets a transaction check the record, and abandons it.
 local function try(self, method, key, value, options)
-  local ok, raised, message, code = pcall(self.store.transaction, self.store, function(tx)
+  local function probe(tx)
     tx:append(self.topic, key, value, options)
     tx:abort()
-  end)
+  end
+  local ok, raised, message, code = bypass.allow(pcall, self.store.transaction, self.store, probe)
   if ok then return code == "aborted", message, code end
   local problem = tostring(raised):match "bad argument [#%d ]*to 'append' %((.*)%)$"
   if not problem then error(raised, 0) end

@@ -1,6 +1,8 @@
 -- An attempt of store:transaction in an exactly-once job. It becomes a part of the job's commit,
 -- which then depends on the keys and ranges that it has read.
 local access = require "sediment.table.rules.access"
+local bypass = require "sediment.base.bypass"
+local claims = require "sediment.consumer.claims"
 local conditions = require "sediment.job.output.conditions"
 local freshness = require "sediment.table.kv.freshness"
 local unchecked_errors = require "sediment.job.output.unchecked_errors"
@@ -126,16 +128,19 @@ function Attempt:commit()
 end
 
 function Attempt:close()
+  claims.leave(self.outbox.transactions, self, self.is_committed)
   if not self.is_committed then self.outbox:truncate(self.length, self.bytes) end
   self.outbox.on_full = self.on_full
 end
 
 return transaction.method(function(store)
   local outbox = store.outbox
+  bypass.check_nesting(outbox.transactions)
   local length, bytes, on_full = outbox:savepoint()
   local attempt = setmetatable({
     outbox = outbox, length = length, bytes = bytes, on_full = on_full, tables = {},
     now = outbox.now(), deadline = math.huge, -- It is the instant of its reads.
   }, Attempt)
+  claims.enter(outbox.transactions, attempt)
   return attempt
 end)

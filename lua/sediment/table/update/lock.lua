@@ -5,6 +5,7 @@
 -- resume. If that resumes after all, it must change nothing more, so it calls `check` after
 -- anything that can yield.
 local backend = require "sediment.table.backend"
+local bypass = require "sediment.base.bypass"
 local core = require "sediment.core"
 local failures = require "sediment.table.update.failures"
 local fiber_id = require "sediment.scheduler.fiber_id"
@@ -134,6 +135,7 @@ function lock.take(tbl, work, ...)
   lock.claim(update)
   update.is_following = tbl.follower == update.thread
   holders[tbl] = update
+  if tbl.has_callbacks then return leave(update, bypass.allow(pcall, work, update, ...)) end
   return leave(update, pcall(work, update, ...))
 end
 
