@@ -89,6 +89,7 @@ function reads.ttl(self, _, old)
 end
 
 function writes.put(self, c, old, deadline)
+  if c.keep_ttl and not (old or c.ttl) then return "not_found" end
   if c.keep_ttl and old then deadline = old.deadline end
   return self:set(c.key, c.n, c.is_object, deadline)
 end

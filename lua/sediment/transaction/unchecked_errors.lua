@@ -13,7 +13,8 @@ local function running() return coroutine.running() or unchecked_errors end
 ---@param code? string
 ---@return boolean
 function unchecked_errors.is_condition(method, code)
-  return code == "aborted" or code == "conflict" or method == "expire" and code == "not_found"
+  if code == "not_found" then return method == "expire" or method == "put" end -- with keep_ttl
+  return code == "aborted" or code == "conflict"
 end
 
 ---@param message string

@@ -29,8 +29,6 @@ local DURING_COMMIT = "exactly_once: on_change cannot write while the job commit
   .. "write where the script changes the key instead"
 local OUTSIDE = "exactly_once: only the job's own functions can write through its store, in its "
   .. "coroutine; elsewhere use the program's store"
-local NIL_STEP = "incr in table '%s' was called with nil as its step, which adds 1; "
-  .. "for a field that may be missing, pass `field or 0`, and otherwise pass 1"
 local ENTANGLED = "on_change has used a key of table %s after a write that was taken back; "
   .. "update its table before the record writes"
 
@@ -135,15 +133,6 @@ function Outbox:check_caller()
     usage.raise(OUTSIDE)
   end
   if self.is_sending then usage.raise(DURING_COMMIT) end
-end
-
---- Warns once, through unchecked_errors.report, if incr was given a nil step.
----@param name string of the table
----@param ... any the arguments after the key
-function Outbox:check_step(name, ...)
-  if ... ~= nil or select("#", ...) == 0 or self.reported[name] then return end
-  self.unchecked = self.unchecked or {}
-  self.unchecked[name] = NIL_STEP:format(name)
 end
 
 local function push(self, target, key, value, extra, size)

@@ -49,11 +49,11 @@ local function open_for_use(self, method)
 end
 
 for name, row in pairs(methods.ROWS) do
-  Deferred[name] = function(self, a, b, c)
+  Deferred[name] = function(self, ...)
     if getmetatable(self) ~= Deferred then check.bad_receiver(self, Deferred.__name, name, 2) end
     local tbl, message, code = self.opened, nil, nil
     if not tbl then tbl, message, code = open_for_use(self, name) end
-    if tbl then return tbl[name](tbl, a, b, c) end
+    if tbl then return tbl[name](tbl, ...) end
     if row.raises then errors.fail(code, message) end
     return nil, message, code
   end

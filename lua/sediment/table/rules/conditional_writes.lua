@@ -58,6 +58,10 @@ function conditional.starved(change, key)
   return transient.fail(message, "busy")
 end
 
+---@param key string
+---@return nil, string, string
+function conditional.missing(key) return nil, "there is no key " .. shown_key(key), "not_found" end
+
 local function describe(offset)
   if offset == access.UNCOMMITTED then return "already written and not yet committed" end
   if not offset then return "absent" end
@@ -120,6 +124,9 @@ local function resolve(change, tbl, key, own, instant)
   if text == false then return AGAIN end
   local problem = change.if_offset ~= nil and conflict(change, tbl, key, offset, p)
   if problem then return nil, "key " .. shown_key(key) .. " " .. problem, "conflict" end
+  -- The key may just have expired, and must not come back without a deadline.
+  local needs_live_key = change.keeps_ttl and (change.options or NONE).ttl == nil
+  if needs_live_key and not text then return conditional.missing(key) end
   if not change.decide then
     return true, change.text, options_of(change, tbl, text, deadline), offset, p, deadline
   end

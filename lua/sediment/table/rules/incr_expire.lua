@@ -3,6 +3,7 @@
 -- that function's first argument. csrc/store/table/counter.h has the rule for the short paths.
 local access = require "sediment.table.rules.access"
 local check = require "sediment.base.check"
+local conditional = require "sediment.table.rules.conditional_writes"
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
 local incr_start = require "sediment.table.rules.incr_start"
@@ -13,6 +14,7 @@ local incr_expire = {}
 
 local EXACT = 2 ^ 53
 local SYNC = { sync = true }
+local NIL_STEP = "step: number expected, got nil; pass 1, or `field or 0` if a field may be missing"
 local number_type, to_integer = rawget(math, "type"), rawget(math, "tointeger")
 
 local function apply(modify, writer, tbl, key, change)
@@ -21,7 +23,7 @@ local function apply(modify, writer, tbl, key, change)
   return modify(writer, tbl, key, change)
 end
 
-local function missing(key) return nil, "there is no key " .. shown_key(key), "not_found" end
+local missing = conditional.missing
 
 -- ---- incr ----
 
@@ -33,11 +35,15 @@ local function check_number(argument, name, n)
 end
 
 ---@param signature sediment.table.signature
----@param step any
----@param options any
+---@param ... any the step and the options. A nil step, as from a missing field, is rejected
 ---@return number step, number? init, integer? ttl_ms, boolean? sync
-function incr_expire.incr_arguments(signature, step, options)
-  if step == nil then step = 1 else check_number(signature.shift + 2, "step", step) end
+function incr_expire.incr_arguments(signature, ...)
+  local step, options = ...
+  if step == nil then
+    if select("#", ...) == 0 then return 1 end
+    usage.reject("incr", signature.shift + 2, NIL_STEP)
+  end
+  check_number(signature.shift + 2, "step", step)
   if options == nil then return step end
   local argument = signature.shift + 3
   usage.check_options("incr", argument, options, signature.options.incr)

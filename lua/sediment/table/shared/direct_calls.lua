@@ -57,7 +57,6 @@ end
 function calls.incr(map, is_kv, key, step, options)
   if type(map) ~= "userdata" then return false end
   local ms, init = usual_options(options)
-  if type(step) == "nil" then step = 1 end
   local has_numbers = type(step) == "number" and type(init or 0) == "number" and init == init
   if not (ms and has_numbers) or type(key) ~= "string" then
     return table_incr(map, is_kv, key, step, options)
