@@ -67,17 +67,16 @@ it("commits output, dead letters and state together, wherever it is killed", fun
   assert.equal("3", values "dead")
 end)
 
-it("warns once of a transaction that writes and returns nil and a message", function()
+it("aborts a transaction that writes and returns nil and a message", function()
   write [[on_record = function(r)
-    assert(own:transaction(function(tx)
-      if r.value > arg[1] then tx:append(out, r.key, r.value) end
+    local _, message, code = own:transaction(function(tx)
+      tx:append(out, r.key, r.value)
       return nil, "no funds"
-    end))
+    end)
+    if r.value == "1" then assert(out:append(r.key, message .. ": " .. code)) end
   end]]
-  assert.same({ "", "", 0 }, { run "9" })
-  for value = 7, 8 do assert(input:append("k", value)) end
-  assert.equal(1, select(2, select(2, run "0"):gsub("tx:abort", "")))
-  assert.equal("7 8", values "out")
+  assert.same({ "", "", 0 }, { run() })
+  assert.equal("no funds: aborted", values "out")
 end)
 
 it("does not read its input again after its script was renamed", function()

@@ -1,6 +1,6 @@
 -- store:transaction on a real broker. schedulers_spec.lua and nginx_spec.lua have the threaded
 -- variant, and spec/c/kafka_transaction_test.c has lost responses.
-local logged = require "logged"
+local mistakes = require "sediment.base.mistakes"
 local producers = require "kafka.producers"
 local real = require "kafka.real"
 local sediment = require "sediment"
@@ -51,7 +51,7 @@ describe("a transaction on a cluster", function()
         tx:delete(state, "undone")
         tx:delete(state, "everywhere")
         tx:append(events, nil, "inside", { headers = { h = "1" }, timestamp = 5 })
-        assert(events:append("k", "plain"))
+        assert(support.elsewhere(events.append, events, "k", "plain"))
         return "a", "b"
       end) })
       for p = 0, 2 do
@@ -65,31 +65,56 @@ describe("a transaction on a cluster", function()
     end)
   end
 
-  it("warns once if its function writes and returns nil and a message", function()
-    assert.same({}, logged(function() store:transaction(function() return nil, "no funds" end) end))
-    assert.equal(1, #logged(function()
-      for _ = 1, 2 do
-        assert(store:transaction(function(tx) return nil, tx:append(events, "k", "v") and "no" end))
-      end
-    end))
-    assert.equal("v v", values())
-  end)
+  for variant, host in pairs {
+    ["that blocks"] = false, ["with a scheduler"] = { wait = error, spawn = function() end },
+  } do
+    describe("through a store " .. variant, function()
+      local own, topic
 
-  it("warns of that once under a scheduler, as records does without a partition", function()
-    local lines, host = {}, { wait = error, spawn = function() end }
-    function host.log(line) lines[#lines + 1] = line end
-    local hosted = assert(sediment.open(real.PATH, { transactional_id = id, scheduler = host }))
-    finally(function() hosted:close() end)
-    local topic = assert(hosted:topic(real.fresh(), { partitions = 2 }))
-    for _ = 1, 2 do
-      assert(hosted:transaction(function(tx)
-        return nil, tx:append(topic, "k", "v", { partition = 0 }) and "no"
-      end))
-      assert.matches("^v", values(topic))
-    end
-    assert.equal(2, #lines)
-    assert.matches("tx:abort.*topic '[^']+': records reads only", table.concat(lines))
-  end)
+      before_each(function()
+        own = assert(sediment.open(real.PATH, { transactional_id = id, scheduler = host or nil }))
+        topic = assert(own:topic(name))
+      end)
+      after_each(function() own:close() end)
+
+      it("aborts if its function writes and returns nil and a message", function()
+        assert.same({ true, nil, "no" }, { own:transaction(function() return nil, "no" end) })
+        assert.same({ nil, "no", "aborted" },
+          { own:transaction(function(tx) return nil, tx:append(topic, "k", "v") and "no" end) })
+        assert.equal(0, topic:latest())
+      end)
+
+      it("rejects the writes that bypass it", function()
+        local state = assert(own:table(name))
+        assert(topic:append_async("k", "before"):wait()) -- The next one could take the short path.
+        for _, write in ipairs {
+          function() assert(topic:append("k", "v")) end,
+          function() assert(topic:append_async("k", "v")) end,
+          function() assert(topic:append_batch { { key = "k", value = "v" } }) end,
+          function() assert(state:put("k", "v")) end,
+          function() assert(state:delete "k") end,
+          function() assert(own:transaction(function() end)) end,
+        } do
+          local _, raised = pcall(own.transaction, own, write)
+          assert.matches("^[^:]*transaction_spec.lua:%d+: ", raised)
+          assert.is_true(mistakes.is(raised))
+        end
+        assert(topic:append("k", "after"))
+        assert.equal("before after", values())
+      end)
+
+      it("lets other coroutines and callbacks write", function()
+        local function on_done() assert(topic:append("k", "callback")) end
+        local pending = assert(topic:append_async("k", "first", { on_done = on_done }))
+        assert(own:transaction(function(tx)
+          assert(pending:wait())
+          assert(support.elsewhere(topic.append_async, topic, "k", "other"):wait())
+          tx:append(topic, "k", "inside")
+        end))
+        assert(real.await(10, function() return values() == "first callback other inside" end))
+      end)
+    end)
+  end
 
   it("needs a transactional_id, which a local store ignores", function()
     assert.matches("transactional_id", real.fails("unsupported", real.open():transaction(error)))
@@ -157,7 +182,7 @@ describe("a transaction on a cluster", function()
     local successor = real.open { transactional_id = id, timeout_ms = 3600000 }
     assert(successor:transaction(function() end))
     for _ = 1, 2 do assert.matches("was not committed", real.fails("fenced", append "lost")) end
-    assert(events:append("k", "plain"))
+    assert(support.elsewhere(events.append, events, "k", "plain"))
     assert(successor:transaction(function(tx) tx:append(successor:topic(name), "k", "next") end))
     assert.equal("first plain next", values())
   end)

@@ -187,7 +187,8 @@ for _, options in ipairs { {}, { format = "json" } } do
 
     compare("conflict with a write during the commit", function(job)
       job.record(function() assert(job.table:put("k", job.table:get "k" or 1)) end)
-      assert.equal("conflict", job.commit(function() assert(job.other:put("k", 2)) end))
+      local function interfere() assert(support.elsewhere(job.other.put, job.other, "k", 2)) end
+      assert.equal("conflict", job.commit(interfere))
     end)
 
     compare("see the job's appends and other handles", function(job, try)

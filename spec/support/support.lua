@@ -164,4 +164,9 @@ function support.succeeded(stdout, stderr, status)
   return stdout, stderr
 end
 
+--- Calls f in another coroutine, which can write while a transaction's function runs.
+function support.elsewhere(f, ...)
+  return coroutine.wrap(function(...) return f(...) end)(...) -- LuaJIT wraps no C function.
+end
+
 return support

@@ -27,7 +27,7 @@ for _, partitions in ipairs { 1, 4, 70 } do
           runs = runs + 1
           assert.equal(tostring(i), tx:get(state, "input"))
           local count = (tx:get(state, "count") or 0) + 1
-          if interferes then assert(topic:append("count", count + 99)) end
+          if interferes then assert(support.elsewhere(topic.append, topic, "count", count + 99)) end
           interferes = false
           tx:put(state, "count", count)
           assert.equal(count, tonumber(tx:get(state, "count")))

@@ -45,7 +45,8 @@ local function run_model(seed, clock, is_general)
     function(tx, tbl, key) note(tx:put(tbl, key, pick(VALUES, 1), pick(PUT_OPTIONS, 12))) end,
     function(tx, tbl, key) note(tx:delete(tbl, key)) end,
     function(tx, tbl, key) note(tx:incr(tbl, key, pick(STEPS, 5), pick(INCR_OPTIONS, 1))) end,
-    function(_, tbl, key) note(tbl:put(key, random(100))) end, -- It may cause a conflict.
+    -- It may cause a conflict.
+    function(_, tbl, key) note(support.elsewhere(tbl.put, tbl, key, random(100))) end,
   }
   local function body(tx)
     if is_general then setmetatable(tx, General) end

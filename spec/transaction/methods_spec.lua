@@ -25,7 +25,7 @@ describe("a transaction", function()
         local function flip(is_there) assert(topic:append(key, not is_there and "1" or nil)) end
         local done = store:transaction(function(tx)
           for _, options in ipairs(ranges) do support.collect(tx:range(state, options)) end
-          flip(was_there)
+          support.elsewhere(flip, was_there)
           tx:delete(state, "z")
         end, { retries = 0 })
         flip(not was_there)
@@ -42,7 +42,8 @@ describe("a transaction", function()
       local found = ""
       runs = runs + 1
       tx:get(state, "b")
-      assert(state:delete(last) and state:put(last .. "f", ("x"):rep(700000)))
+      assert(support.elsewhere(state.delete, state, last))
+          assert(support.elsewhere(state.put, state, last .. "f", ("x"):rep(700000)))
       last = last .. "f"
       for key in tx:range(state) do found = found .. " " .. key end
       return found
@@ -59,16 +60,12 @@ describe("a transaction", function()
     assert.matches("use after close", support.raised(iterate))
   end)
 
-  it("aborts even if the function catches that, but commits if it returns nil", function()
+  it("aborts even if the function catches that", function()
     assert.same({ nil, "no stock", "aborted" }, { store:transaction(function(tx)
       tx:put(state, "b", 2)
       pcall(tx.abort, tx, "no stock")
     end) })
-    assert.same({ true, nil, "no" }, { store:transaction(function(tx)
-      tx:incr(state, "b", 10)
-      return nil, "no"
-    end) })
-    assert.equal("11", state:get "b")
+    assert.equal("1", state:get "b")
   end)
 
   it("keeps the headers of a key whose deadline it changes or keeps", function()

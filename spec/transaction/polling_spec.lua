@@ -44,8 +44,9 @@ describe("the records that a run has polled", function()
       assert(sibling() and consumer:seek("t", 0, "earliest"))
       return function() return coroutine.yield(sibling) end
     end,
-    ["its coroutine, after a nested transaction"] = function()
-      return function() return store:transaction(function() end) and poll() end
+    ["its coroutine, after another one's transaction"] = function()
+      local function transact() return store:transaction(function() end) end
+      return function() return support.elsewhere(transact) and poll() end
     end,
   }
 
@@ -57,7 +58,7 @@ describe("the records that a run has polled", function()
           runs = runs + 1
           tx:incr(counts, "total", poller(), { init = 0 })
           if runs == 1 and ending == "abort" then tx:abort() end
-          if runs == 1 then assert(counts:put("total", 0)) end
+          if runs == 1 then assert(support.elsewhere(counts.put, counts, "total", 0)) end
           tx:commit_offsets(consumer)
         end
         for _ = 1, 3 do scheduled(function() return store:transaction(count) end) end

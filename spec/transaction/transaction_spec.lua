@@ -90,8 +90,10 @@ for kind, options in pairs { memory = {}, shared = { shared = true } } do
         local function sum(tx)
           runs = runs + 1
           local a = tx:get(state, "a")
-          assert(store:transaction(transfer))
-          assert(state:put("new" .. runs, ("x"):rep(700000))) -- It makes the file be rewritten.
+          support.elsewhere(function()
+            assert(store:transaction(transfer))
+            assert(state:put("new" .. runs, ("x"):rep(700000))) -- It makes the file be rewritten.
+          end)
           return a + tx:get(state, "b"), tx:get(state, "new" .. runs)
         end
         local results = { store:transaction(sum, { retries = 3 }) }
@@ -107,7 +109,7 @@ for kind, options in pairs { memory = {}, shared = { shared = true } } do
         assert(store:transaction(function(tx)
           runs = runs + 1
           local a = tx:get(state, "a")
-          if runs == 1 then disturb() end
+          if runs == 1 then support.elsewhere(disturb) end
           tx:put(state, "b", a or "none")
         end))
         return runs, state:get "b"
@@ -199,7 +201,7 @@ for kind, options in pairs { memory = {}, shared = { shared = true } } do
         assert.equal("conflict", code_of(store:transaction(function(tx)
           runs = runs + 1
           transfer(tx)
-          topic:append("a", "10")
+          support.elsewhere(topic.append, topic, "a", "10")
         end, { retries = 5 })))
         assert.same({ 6, 0 }, { runs, events:latest() })
       end)
@@ -209,7 +211,9 @@ for kind, options in pairs { memory = {}, shared = { shared = true } } do
         assert(store:transaction(function(tx)
           runs = runs + 1
           local a = tx:get(state, "a")
-          if runs == 1 then assert(state:put("a", 4) and state:put("b", 6)) end
+          if runs == 1 then
+            assert(support.elsewhere(function() return state:put("a", 4) and state:put("b", 6) end))
+          end
           assert(a + tx:get(state, "b") == 10)
         end))
         assert.equal("4", state:get "a")
@@ -226,11 +230,11 @@ for kind, options in pairs { memory = {}, shared = { shared = true } } do
           end))
         end
         local stored = state.stored
-        rawset(state, "stored", function(...) return disturb() or stored(...) end)
+        rawset(state, "stored", function(...) return support.elsewhere(disturb) or stored(...) end)
         local ok, a, b, moved = store:transaction(function(tx)
           runs = runs + 1
           local a = tx:get(state, "a")
-          disturb()
+          support.elsewhere(disturb)
           return tonumber(a), tonumber(tx:get(state, "b")), tonumber(tx:get(totals, "moved"))
         end)
         assert.same({ true, 3, 6, 4, 4 }, { ok, runs, a, b, moved })
@@ -360,7 +364,7 @@ describe("a transaction", function()
     assert(store:transaction(function(tx)
       runs = runs + 1
       tx:put(state, "seen", (tx:get(state, "seen") or "") .. consumer:poll({ max = 1 })[1].key)
-      if runs == 1 then events:append("seen", "-") end
+      if runs == 1 then support.elsewhere(events.append, events, "seen", "-") end
       tx:commit_offsets(consumer)
     end))
     assert.same({ "-a", 1 }, { state:get "seen", (consumer:committed "t") })

@@ -14,12 +14,13 @@ function remote.count_strays(worker, step)
   local group, state = "strays" .. step.id, must(store:table "errand_counts")
   local consumer = must(store:consumer { group = group, topics = { "errands" } })
   local ending = step.ending
+  local function interfere() must(counts:append(group, 0)) end
   local function count(tx)
     tx:put(state, group, tonumber(tx:get(state, group) or 0) + coroutine.yield(true))
     local this = ending
     ending = nil
     if this == "abort" then tx:abort() end
-    if this == "conflict" then must(counts:append(group, 0)) end
+    if this == "conflict" then coroutine.wrap(interfere)() end
     tx:commit_offsets(consumer)
   end
   local resume = coroutine.wrap(function()
