@@ -29,7 +29,7 @@ local ffi_add_integer = bind("add_integer", "int", ", void *, const char *, int,
 local ffi_read = bind("read", "int", ", void *, const char *, int, int")
 local ffi_apply = bind("apply", "int", ", void *")
 local ffi_owns, ffi_commit = bind("owns", "int", ", void *"), bind("commit", "int", "")
-local ffi_clear, ffi_guard = bind("clear", "void", ""), bind("guard", "void", "")
+local ffi_clear = bind("clear", "void", "")
 local ffi_start = bind("start", "int", ", void *, bool")
 local ffi_get = bind("get", "int", ", void *, const char *, int, char *, int")
 local ffi_put = bind("put", "int", ", void *, bool, const char *, size_t, const char *, size_t")
@@ -60,7 +60,7 @@ end
 
 function fast.clear(buffer) ffi_clear(buffer) end
 
-function fast.guard(buffer) ffi_guard(buffer) end
+fast.guard = bind("guard", "void", "")
 
 function fast.commit(buffer, store)
   local status = ffi_commit(buffer)

@@ -34,7 +34,9 @@ local function begin(self)
   if writer and self.opening then snapshots.state_store(writer) end -- Closing it would sync.
   tasks.end_open(self)
   if not writer then return nil, message, code end
-  self.writer, kafka_core.life(writer).scheduler = writer, self.scheduler
+  -- The handle is the `life` of its tables, but its transactions are in that of the writer.
+  self.writer, self.writer_life = writer, kafka_core.life(writer)
+  self.writer_life.scheduler = self.scheduler
   kafka_core.life(writer).registry = self.registry
   local agent_options = check.copy_with(options or {}, "clock", nil)
   agent_options.state_dir, agent_options.mode, agent_options.offline = nil, nil, nil

@@ -34,15 +34,19 @@ local function check_number(argument, name, n)
   end
 end
 
+--- Returns the arguments after the key. Only an omitted step is 1: nil is often a missing field.
+---@return any step, any options
+function incr_expire.with_step(...)
+  if select("#", ...) == 0 then return 1 end
+  return ...
+end
+
 ---@param signature sediment.table.signature
----@param ... any the step and the options. A nil step, as from a missing field, is rejected
+---@param step any
+---@param options any
 ---@return number step, number? init, integer? ttl_ms, boolean? sync
-function incr_expire.incr_arguments(signature, ...)
-  local step, options = ...
-  if step == nil then
-    if select("#", ...) == 0 then return 1 end
-    usage.reject("incr", signature.shift + 2, NIL_STEP)
-  end
+function incr_expire.incr_arguments(signature, step, options)
+  if step == nil then usage.reject("incr", signature.shift + 2, NIL_STEP) end
   check_number(signature.shift + 2, "step", step)
   if options == nil then return step end
   local argument = signature.shift + 3
