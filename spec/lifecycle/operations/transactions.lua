@@ -92,9 +92,12 @@ function remote.settle_hold(worker, step)
     if buyer then tx:expire(seats, hold, false) end
     result.total, result.listed = tx:incr(seats, "total", 1, { init = 0 }), 0
     for _ in tx:range(seats, { prefix = "seat/" }) do result.listed = result.listed + 1 end
+    result.has_bypassed = pcall(seats.put, seats, "seat/" .. step.seat, "bypass")
+    if step.aborts and step.expires then return nil, "the hold has expired" end
     if step.aborts then tx:abort() end
   end)
   must(done or code == "aborted", message, code)
+  if step.expires then result.has_revived = seats:put(hold, "late", { keep_ttl = true }) end
   result.owner = seats:get("seat/" .. step.seat)
   return result
 end
@@ -114,6 +117,8 @@ steps.settle_hold = {
     world.now = world.now + 1
     if not result then return end
     local owner = not step.aborts and (step.expires and "released" or "buyer") or nil
+    if result.has_bypassed then fault "a write has bypassed a transaction" end
+    if result.has_revived then fault "keep_ttl has revived an expired key" end
     if result.owner ~= owner then fault("a seat is %s, not %s", result.owner, owner) end
     if result.total ~= result.listed or result.total <= (world.stored.seats or 0) then
       fault("a transaction counts %s seats and lists %s", result.total, result.listed)
