@@ -126,6 +126,25 @@ it("rejects an offset without a partition in a command", function()
   assert.equal("3", (sediment("cat", name, "--from", "1", "-p", "2", "--format", "%s")))
 end)
 
+it("stops a job that omits a partition, instead of setting its record aside", function()
+  local _, store, name = filled(1, 3)
+  local directory, dead = support.foreign():gsub("/$", ""), contract.fresh "dead"
+  contract.claim(dead)
+  disk.write(directory .. "/s.lua", ([[
+    local input
+    return {
+      topics = { %q }, dead_letter = %q,
+      init = function(_, store) input = assert(store:topic %q) end,
+      on_record = function(record) input:record(record.offset) end,
+    }]]):format(name, dead, name))
+  local _, complaint, status = scripts.sediment(
+    directory, "run", "s.lua", "--store", contract.location(), "--group", contract.fresh "g")
+  assert.matches(OMITTED, complaint, 1, true)
+  assert.equal(1, status)
+  local letters = store:topic(dead)
+  assert.equal(0, letters and letters:latest() or 0)
+end)
+
 describe("after a trim", function()
   local LARGE = ("x"):rep(600000) -- The second one begins a segment.
 
