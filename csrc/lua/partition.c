@@ -1,6 +1,7 @@
 /* Bare partitions: a Kafka partition directory, read only; and the tables that tell about a partition, which topics use as well. */
 #include "base/clock.h"
 #include "lua/local.h"
+#include "lua_common/times.h"
 #include "tier/tier.h"
 
 /* ---- reports ---- */
@@ -132,7 +133,7 @@ static int partition_latest(lua_State *L) {
 static int partition_offset_for_time(lua_State *L) {
   int64_t offset = 0;
   sdml_partition *p = self(L);
-  int64_t ms = sdml_int(L, 2, 2, "time");
+  int64_t ms = sdml_time(L, 2, 2, "time");
   int rc = take_number(L, 3);
   if (rc >= 0) rc = sdm_log_offset_for_time(p->log, ms, &offset);
   return sdml_done_if_found(L, rc, offset);

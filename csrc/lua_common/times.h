@@ -26,4 +26,7 @@ int sdml_delay_ms(lua_State *L);
 /* The milliseconds of a ttl such as "30m" or n .. "ms"; 0 if core.ttl_ms must decide. */
 double sdml_ffi_ttl_ms(const char *text, int size);
 
+/* Raises the usage error for such a time, as a mistake of the program. */
+int sdml_refuse_seconds(lua_State *L, int arg, const char *name, int64_t time);
+
 #endif

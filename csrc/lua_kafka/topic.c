@@ -3,6 +3,7 @@
 #include "base/mem.h"
 #include "kafka/topic/new_topics.h"
 #include "lua_common/one_partition.h"
+#include "lua_common/times.h"
 #include "lua_kafka/sdkl.h"
 
 /* ---- opening and closing ---- */
@@ -165,7 +166,7 @@ int sdkl_bounds(lua_State *L) {
 
 static int topic_offset_for_time(lua_State *L) {
   int32_t partition;
-  int64_t offset = 0, ms = sdml_int(L, 2, 2, "time");
+  int64_t offset = 0, ms = sdml_time(L, 2, 2, "time");
   sdkl_topic *t = sdkl_topic_self(L);
   int64_t until = sdkl_patience(t->store);
   int rc = sdkl_partition_at(L, 3, until, &partition);

@@ -44,6 +44,17 @@ describe("an undefined global in a policy script", function()
     assert.equal(RECORDS, fixture.words(topic))
   end)
 
+  it("has its equal in a misspelt field of the argument", function()
+    for field, script in pairs {
+      timestmap = on_key "if k:value() == 'closed' or not k.timestmap then return 'delete' end",
+      szie = "return { segment = function(s) if not s.szie then return 'delete' end end }",
+    } do
+      local topic = filled(script)
+      assert.matches("p:1: .* has no field '" .. field, select(2, topic:compact { force = true }))
+      assert.equal(RECORDS, fixture.words(topic))
+    end
+  end)
+
   it("rejects a script that reads it while it loads", function()
     local _, message, code = support.open():policy("p", "local n = N " .. on_key "")
     assert.equal("policy", code)

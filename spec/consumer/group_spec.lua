@@ -219,6 +219,22 @@ describe("a consumer group", function()
     for p = 0, 3 do assert.equal(10, (a:committed("t", p))) end
   end)
 
+  it("begins another loop once the partition of an unprocessed record has moved", function()
+    fill(40)
+    local a, b = member(), member()
+    local kept = a:assignment().t
+    b:close()
+    for record in a:records { commit_every = 100 } do
+      if record.partition ~= kept[1] and record.partition ~= kept[2] then break end
+    end
+    assert.matches("may be unprocessed", support.raised(a.records, a))
+    repeat -- A member's place in the group is random.
+      b:close()
+      b = member()
+    until a:assignment().t[1] == kept[1]
+    assert.is_true((pcall(a.records, a)))
+  end)
+
   it("decides once where \"latest\" is, for members that come later and for partitions that are added, too", function()
     fill(8)
     local function late() return assert(store:consumer { group = "g", topics = { "t" }, auto_offset_reset = "latest" }) end

@@ -497,6 +497,14 @@ describe("a loop with commit_every that was left early", function()
     end)
   end
 
+  it("still fails after a commit of an earlier record", function()
+    fail_at(298)
+    assert(consumer:commit { [name] = { [0] = 298 } })
+    assert.matches("offset 298 of .* may be unprocessed", raised(offsets))
+    assert(consumer:commit { [name] = { [0] = 299 } })
+    assert.same({ 299 }, offsets())
+  end)
+
   it("continues after a commit", function()
     fail_at(298)
     assert(consumer:commit())

@@ -182,3 +182,15 @@ describe("after a trim", function()
     end)
   end
 end)
+
+it("reads in pages with a map as the bound, whatever the number of partitions", function()
+  for _, partitions in ipairs { 1, 3 } do
+    local topic, from, count = filled(10, partitions), {}, 0
+    for _ = 1, 4 do
+      for offset, _, _, _, _, p in topic:records { from = from, limit = 3 } do
+        from[p], count = offset + 1, count + 1
+      end
+    end
+    assert.equal(10, count)
+  end
+end)

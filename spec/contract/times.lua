@@ -92,7 +92,7 @@ it("rejects a timestamp in seconds", function()
     for _, timestamp in ipairs { 1e9, SECONDS, 1e10 - 1 } do
       local message = support.raised(write, { timestamp = timestamp })
       assert.matches("timestamp: %d+ is in seconds.*multiply it by 1000", message)
-      assert.is_false(mistakes.is(message))
+      assert.is_true(mistakes.is(message))
     end
   end
   assert(topic:append("a", "v", { timestamp = 1e9 - 1 }))
@@ -164,4 +164,16 @@ it("shows the expiry of a key whose deadline is early in 1970", function()
     assert(list[i] { timestamp = 5 })
   end
   assert.equal(5, table.remove(timestamps(topic)))
+end)
+
+it("rejects a lookup by a time in seconds", function()
+  local topic = contract.topic { partitions = 1 }
+  assert.matches("is in seconds", select(2, pcall(topic.offset_for_time, topic, 1700000000)))
+end)
+
+it("rounds a computed ttl in seconds up to a millisecond", function()
+  local parse = require("sediment.core").ttl_ms
+  for text, ms in pairs { ["3599.569000006s"] = 3599570, ["0.0000000001h"] = 1, ["1.5m"] = 90000 } do
+    assert.equal(ms, (parse(text)))
+  end
 end)

@@ -35,6 +35,19 @@ describe("a mistake of the program", function()
     end
   end
 
+  it("includes a time in seconds, unless the record has brought it", function()
+    local store, input = jobs.begin()
+    local out = assert(store:topic("out", {}))
+    assert(input:append("k", '{"at":1700000001}') and input:append("k", "{}"))
+    jobs.fails("script", "1700000000 is in seconds", {
+      group = "g", topics = { "t" }, dead_letter = "bad",
+      on_record = function(record)
+        out:append("k", "v", { timestamp = tonumber(record.value:match "%d+") or 1700000000 })
+      end,
+    })
+    assert.equal(1, store:topic "bad":latest())
+  end)
+
   it("stops a job with on_batch, which repeats any other failure", function()
     local _, input = jobs.begin()
     assert(input:append("k", "v"))

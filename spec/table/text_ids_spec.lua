@@ -119,6 +119,37 @@ describe("a number that a reader passes as text", function()
       end)
     end
 
+    it("raises for a key that a transaction has just written", function()
+      local tbl = fill()
+      for _, call in ipairs {
+        function(tx) tx:get(tbl, { "8", 1 }) end,
+        function(tx) tx:delete(tbl, { "8", 1 }) end,
+        function(tx) tx:range(tbl, { prefix = { "8" } })() end,
+      } do
+        assert_raises(store.transaction, store, function(tx)
+          tx:put(tbl, { 8, 1 }, "v")
+          call(tx)
+        end)
+      end
+    end)
+
+    it("raises for a bound that would select all numbers, unless some key has text", function()
+      local tbl = fill({ "usd", 1 }, { "usd", 9 }, { "yen", "x" })
+      assert_raises(tbl.floor, tbl, { "usd", "3" })
+      assert_raises(tbl.range, tbl, { prefix = { "usd" }, to = { "usd", "3" } })
+      assert_raises(tbl.range, tbl, { reverse = true, after = { "usd", "3" } })
+      assert(tbl:put({ "usd", "2" }, "v"))
+      assert.equal('["usd","2"]', (tbl:floor { "usd", "3" }))
+    end)
+
+    it("rejects the empty list that tonumber makes of other text", function()
+      local tbl = fill { 7, 1 }
+      for _, name in ipairs { "prefix", "from", "to", "after" } do
+        local message = support.raised(tbl.range, tbl, { [name] = { tonumber "undefined" } })
+        assert.matches(name .. ": the list is empty", message)
+      end
+    end)
+
     it("does not raise once the key has expired or was deleted", function()
       local tbl = fill { 8, 1 }
       assert(tbl:put({ 7, 1 }, "v", { ttl = "1s" }) and tbl:delete { 8, 1 })
@@ -196,6 +227,9 @@ describe("a number that a reader passes as text", function()
     for name, call in pairs {
       range = function(tables) return tables.by_parts:range { prefix = { "7" } }() end,
       delete = function(tables) return tables.by_parts:delete { "7" } end,
+      ["a get of its own write"] = function(tables)
+        return assert(tables.by_parts:put({ 8 }, "8")) and tables.by_parts:get { "8" }
+      end,
       lookup = function(tables) return tables.indexed:lookup("of", "7")() end,
       count = function(tables) return tables.indexed:count("of", "7") end,
     } do

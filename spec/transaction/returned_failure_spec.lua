@@ -53,6 +53,38 @@ describe("a transaction whose function returns nil and a message", function()
     assert.equal("100", accounts:get "a")
   end)
 
+  it("takes a table with a message for an error object", function()
+    local failure = { code = "funds", message = "no" }
+    local topic = assert(store:topic("debits", {}))
+    assert.same({ nil, failure, "aborted" }, { store:transaction(function(tx)
+      tx:append(topic, "k", "v")
+      return nil, failure
+    end) })
+    assert.equal(0, topic:latest())
+  end)
+
+  it("gets the records again that it has polled before its first write", function()
+    assert(store:topic("orders", {}):append("k", "v"))
+    local consumer = assert(store:consumer { group = "g", topics = { "orders" } })
+    assert.equal("aborted", select(3, store:transaction(function()
+      return nil, "cannot handle " .. consumer:poll()[1].key
+    end)))
+    assert.equal(1, #consumer:poll())
+  end)
+
+  it("does not finish a task whose function returns its results", function()
+    assert(store:topic("tasks", {}):append("k", "v"))
+    local queue, calls = assert(store:queue("tasks", { group = "workers", backoff_ms = 0 })), 0
+    assert(queue:work(function(task)
+      return store:transaction(function(tx)
+        calls = calls + 1
+        if calls == 1 then return nil, "not yet" end
+        tx:ack(task)
+      end)
+    end, { timeout_ms = 100 }))
+    assert.same({ 2, 0 }, { calls, queue:stats().backlog })
+  end)
+
   it("keeps its results if it has not written", function()
     assert.same({ true, nil, "100" },
       { store:transaction(function(tx) return tx:get(accounts, "b"), tx:get(accounts, "a") end) })

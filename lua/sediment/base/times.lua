@@ -1,11 +1,12 @@
 -- The rule that a time from 1e9 to 1e10 is in seconds, and so a usage error.
 -- csrc/lua_common/times.c applies it to the arguments of the C modules.
 local check = require "sediment.base.check"
+local mistakes = require "sediment.base.mistakes"
 
 local times = {}
 
-local IN_SECONDS = "%s: %.0f is in seconds, but times are milliseconds; multiply it by 1000, or "
-  .. "use sediment.now()"
+local IN_SECONDS = "%.0f is in seconds, but times are milliseconds; multiply it by 1000, or use "
+  .. "sediment.now()"
 
 --- No time from here on is taken for seconds.
 times.SECONDS_END = 1e10
@@ -23,7 +24,8 @@ end
 ---@return string?
 function times.problem(name, time)
   time = check.position(time)
-  return times.is_in_seconds(time) and IN_SECONDS:format(name, time) or nil
+  if not times.is_in_seconds(time) then return nil end
+  return name .. ": " .. mistakes.note(IN_SECONDS:format(math.floor(time)))
 end
 
 --- Exempts a time that is known to be milliseconds, such as a stored one or a parsed date, from the

@@ -96,15 +96,15 @@ local function note_handled(raised)
   return raised
 end
 
---- Calls a function of the program. Returns true and its first two results, or false, its error
+--- Calls a function of the program. Returns true and its first three results, or false, its error
 --- and whether that is transient.
 ---@param f function
 ---@param ... any
----@return boolean, any, any
+---@return boolean, any, any, any
 function transient.pcall(f, ...)
   local since = serial
-  local ok, first, second = xpcall(f, note_handled, ...)
-  if ok then return true, first, second end
+  local ok, first, second, third = xpcall(f, note_handled, ...)
+  if ok then return true, first, second, third end
   local is_handled = rawequal(handled, first)
   handled = nil
   return false, first, transient.is_raised(first, since, is_handled)

@@ -58,7 +58,7 @@ return function(every, timeout_ms, of)
   local next_table, count_returned = iterator(every, timeout_ms, of)
 
   local function read_on()
-    loop.is_in_body = false
+    loop.record = false
     of.check_open()
     if lease then
       local count = lease:stop()
@@ -83,7 +83,7 @@ return function(every, timeout_ms, of)
     local offset, timestamp, key, value, headers = next_fields(argument)
     if not offset then return read_on() end
     place.position = offset + 1
-    loop.is_in_body = true
+    loop.record = record
     record.topic = topic
     record.partition = partition
     record.offset = offset

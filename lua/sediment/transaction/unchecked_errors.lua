@@ -26,15 +26,15 @@ end
 --- Returns the first failure, and then as transient.pcall.
 ---@param f function
 ---@param argument any
----@return string|false, boolean, any, any
+---@return string|false, boolean, any, any, any
 function unchecked_errors.call(f, argument)
   local thread = running()
   local outer = watched[thread]
   watched[thread] = false
-  local ok, first, second = transient.pcall(f, argument)
+  local ok, first, second, third = transient.pcall(f, argument)
   local first_failure = watched[thread]
   watched[thread] = outer
-  return first_failure, ok, first, second
+  return first_failure, ok, first, second, third
 end
 
 return unchecked_errors

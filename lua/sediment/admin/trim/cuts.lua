@@ -2,6 +2,7 @@
 local check = require "sediment.base.check"
 local errors = require "sediment.base.errors"
 local one_partition = require "sediment.topic.one_partition"
+local times = require "sediment.base.times"
 
 local cuts = {}
 
@@ -31,7 +32,7 @@ end
 ---@return integer
 local function offset_of_time(topic, p, time, start, log_end)
   if time <= 0 then return start end
-  local offset = must(topic:offset_for_time(time, p))
+  local offset = must(topic:offset_for_time(times.exact(time), p))
   -- A cluster's lookup can miss a record among timestamps that are far out of order
   -- (csrc/lua_kafka/time_lookup.c). The whole partition would then be deleted.
   local may_be_hidden = not offset and start < log_end and not check.is_local(topic)

@@ -126,7 +126,7 @@ local function records(self, options)
   local iterate = (options and options.reuse and reuse or iterator)(every, timeout_ms, {
     life = {}, check_open = function() check_open(self) end, read = function(wait_ms) return poll(self, 1, wait_ms) end,
     commit = function() return ask(self, "commit") end, refresh = function() return ask(self, "assignment") end,
-    follows = options and options.follow, loop = loops.begin(self.backend, every),
+    follows = options and options.follow, loop = loops.begin(self, every),
     await_rebalance = function() return ask(self, "await_rebalance") end,
   })
   return iterate
@@ -134,13 +134,12 @@ end
 
 Consumer.records = checked("records", records)
 
-Consumer.commit = checked("commit", function(self, ...)
-  loops.note_commit(self.backend)
-  return ask(self, "commit", ...)
+Consumer.commit = checked("commit", function(self, what, ...)
+  return loops.note_commit(self.backend, what, ask(self, "commit", what, ...))
 end)
 
-Consumer.seek = checked("seek", function(self, ...)
-  return loops.note_seek(self.backend, ask(self, "seek", ...))
+Consumer.seek = checked("seek", function(self, topic, p, ...)
+  return loops.note_seek(self.backend, topic, p, ask(self, "seek", topic, p, ...))
 end)
 
 -- It is gone for us in any case.

@@ -6,6 +6,7 @@ local partitioner = require "sediment.topic.partitioner"
 local position = require "sediment.changelog.position"
 local record_size = require "sediment.topic.record_size"
 local source_header = require "sediment.metadata.source_header"
+local times = require "sediment.base.times"
 
 local must = errors.must
 
@@ -147,7 +148,7 @@ local function load_recent(self, since_ms)
   local topic, recent, count = self.session.target.log.topic, {}, 0
   local function visit(key, _, at) recent[key], count = at, count + 1 end
   for p = 0, self.count - 1 do
-    local from = must(topic:offset_for_time(math.max(0, since_ms), p))
+    local from = must(topic:offset_for_time(times.exact(math.max(0, since_ms)), p))
     if from then scan_partition(self, p, visit, from) end
   end
   -- It is dropped only once it has grown by more than it took to load.

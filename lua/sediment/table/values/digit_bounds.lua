@@ -1,7 +1,10 @@
--- Rejects a bound of a tuple that is a string of digits, where it would miss keys. A string of
--- digits that is an integer of 2^53 or more is stored as that integer (format/tuple.lua). So the
--- range from "8944" to "8945" has "894400000037", but not "8944000000000000011".
+-- Rejects a bound of a tuple that is a string of digits, where it would select the wrong keys:
+--
+--  * Digits that are an integer of 2^53 or more are stored as that integer (format/tuple.lua). So
+--    the range from "8944" to "8945" has "894400000037", but not "8944000000000000011".
+--  * Text sorts after all numbers. If the keys have only numbers there, "3" as `to` selects all.
 local probes = require "sediment.table.values.probes"
+local text_ids = require "sediment.table.values.text_ids"
 local tuple = require "sediment.format.tuple"
 local usage = require "sediment.base.usage"
 
@@ -10,7 +13,7 @@ local digit_bounds = {}
 local PROBLEM = "the bound \"%s\" is a string of digits, but '%s' has the key %s, in which long "
   .. "digits sort as a number; pass a number, or store such text with a letter before it"
 local LEAST_LONG = "9007199254740992"
-local AFTER_NUMBERS = "\1q"
+local BEFORE_NUMBERS, AFTER_NUMBERS = "\1n", "\1q"
 
 -- Returns the first key that has the parts `head`, and then an integer of at least `digits`.
 local function first_long(tbl, head, digits)
@@ -37,6 +40,23 @@ local function find_missed(tbl, parts, position, digits)
   return first_long(tbl, head, LEAST_LONG)
 end
 
+-- Returns a key that has a number in the place of this text, unless some key has text there.
+local function find_only_numbers(tbl, parts, position)
+  if tuple.is_number(parts[position]) then return nil end
+  local head = table.concat(parts, "", 1, position - 1)
+  local numbers = { from = head .. BEFORE_NUMBERS, to = head .. tuple.part(LEAST_LONG) }
+  local key = probes.first(tbl, numbers)
+  return key and not probes.first(tbl, { prefix = head, from = head .. AFTER_NUMBERS }) and key
+end
+
+local function check_digits(tbl, parts, position, digits, name)
+  local key = find_only_numbers(tbl, parts, position)
+  if key then usage.raise(text_ids.problem(tbl.name, key)) end
+  -- The option `after` only continues an iteration, in the stored order.
+  key = name ~= "after" and find_missed(tbl, parts, position, digits)
+  if key then usage.raise(PROBLEM:format(digits, tbl.name, tuple.text(key))) end
+end
+
 -- The number of leading parts that all keys of a range share.
 local function count_fixed(stored)
   local from, to = tuple.split(stored.from or ""), tuple.split(stored.to or "")
@@ -51,19 +71,19 @@ local function check_bound(tbl, values, name, stored)
   for position, value in ipairs(values) do
     local is_digits = type(value) == "string" and value:find "^%d+$"
     if is_digits and position > count_fixed(stored) then
-      local key = find_missed(tbl, tuple.split(stored[name]), position, value)
-      if key then usage.raise(PROBLEM:format(value, tbl.name, tuple.text(key))) end
+      check_digits(tbl, tuple.split(stored[name]), position, value, name)
     end
   end
 end
 
---- Checks `from` and `to`. The option `after` only continues an iteration, in the stored order.
+--- Checks `from`, `to` and `after`.
 ---@param tbl table of stored keys, or a job's
 ---@param given table the options, as the program has passed them
 ---@param stored sediment.range_options the same with stored keys
 function digit_bounds.check(tbl, given, stored)
   check_bound(tbl, given.from, "from", stored)
   check_bound(tbl, given.to, "to", stored)
+  check_bound(tbl, given.after, "after", stored)
 end
 
 return digit_bounds

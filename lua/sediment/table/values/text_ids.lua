@@ -8,7 +8,7 @@ local usage = require "sediment.base.usage"
 local text_ids = {}
 
 local PROBLEM = "'%s' has the key %s, in which a part is a number, but the call has passed that "
-  .. "part as text; convert the text with tonumber"
+  .. "part as text; pass tonumber(id) or id"
 local BOUNDS = { "prefix", "from", "to", "after" }
 -- Any of the parts may rightly be text, so each one doubles the combinations to try.
 local POSITIONS_MAX = 6
@@ -103,12 +103,11 @@ end
 --- Call before a key is deleted. A deletion reads nothing, unless the key may be the wrong one.
 ---@param tbl table of stored keys, or a job's
 ---@param bytes string
----@param is_live fun(): any reads the key as the deletion's caller would
-function text_ids.check_deletion(tbl, bytes, is_live)
+function text_ids.check_deletion(tbl, bytes)
   if not text_ids.variants(bytes)[1] then return end
   probes.update(tbl)
   local meant = text_ids.find_key(tbl, bytes)
-  if meant and not is_live() then usage.raise(text_ids.problem(tbl.name, meant)) end
+  if meant and not probes.has(tbl, bytes) then usage.raise(text_ids.problem(tbl.name, meant)) end
 end
 
 --- Call when an iteration has found no key.
