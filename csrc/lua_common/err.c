@@ -14,12 +14,12 @@ int sdml_use_after_close(lua_State *L, const char *what) {
   return luaL_error(L, "use after close: the %s is closed", what);
 }
 
-/* Passes the string on top of the stack to sediment/base/transient.lua, if that is loaded. */
-static void note_transient(lua_State *L) {
+/* Passes the string on top of the stack to sediment/base/transient.lua or mistakes.lua, if that is loaded. */
+static void note(lua_State *L, const char *hook) {
   int top = lua_gettop(L);
   if (!lua_checkstack(L, 3)) return;
   luaL_getmetatable(L, SDML_ERROR);
-  lua_getfield(L, -1, "on_transient");
+  lua_getfield(L, -1, hook);
   lua_pushvalue(L, top);
   if (lua_isfunction(L, -2)) (void)lua_pcall(L, 1, 0, 0);
   lua_settop(L, top);
@@ -28,20 +28,19 @@ static void note_transient(lua_State *L) {
 void sdml_push_message(lua_State *L) {
   bool is_transient = sdm_failed_transiently();
   lua_pushstring(L, sdm_errmsg());
-  if (is_transient) note_transient(L);
+  if (is_transient) note(L, "on_transient");
 }
 
 const char *sdml_note_mistake(lua_State *L, const char *problem) {
-  luaL_getmetatable(L, SDML_ERROR);
   lua_pushstring(L, problem);
-  lua_setfield(L, -2, "last_mistake");
+  note(L, "on_mistake");
   lua_pop(L, 1);
   return problem;
 }
 
 int sdml_no_memory(lua_State *L) {
   lua_pushliteral(L, "not enough memory");
-  note_transient(L);
+  note(L, "on_transient");
   return luaL_error(L, "%s", lua_tostring(L, -1));
 }
 

@@ -173,7 +173,6 @@ end)
 
 it("rounds a computed ttl in seconds up to a millisecond", function()
   local parse = require("sediment.core").ttl_ms
-  for text, ms in pairs { ["3599.569000006s"] = 3599570, ["0.0000000001h"] = 1, ["1.5m"] = 90000 } do
-    assert.equal(ms, (parse(text)))
-  end
+  assert.same({ 3599570, 1, 90000 },
+    { (parse "3599.569000006s"), (parse "0.0000000001h"), (parse "1.5m") })
 end)

@@ -35,6 +35,24 @@ describe("a mistake of the program", function()
     end
   end
 
+  it("is remembered while another coroutine makes another", function()
+    local _, message = pcall(blunder)
+    mistakes.note "another one"
+    assert.is_true(mistakes.is(message))
+  end)
+
+  it("includes a write to a job's table in a transaction of the program's store", function()
+    local store, input = jobs.begin()
+    assert(input:append("k", "1"))
+    jobs.fails("script", "bypasses the transaction", {
+      group = "g", topics = { "t" }, dead_letter = "bad", tables = { accounts = {} },
+      on_record = function(_, db)
+        assert(db.accounts:put("a", "1"))
+        store:transaction(function() db.accounts:put("a", "2") end)
+      end,
+    })
+  end)
+
   it("includes a time in seconds, unless the record has brought it", function()
     local store, input = jobs.begin()
     local out = assert(store:topic("out", {}))

@@ -24,7 +24,11 @@ return {
     edits = {
       { file = RATE_LIMITER, old = "ttl = WINDOW", new = 'ttl = WINDOW .. "ms"' },
       { file = RATE_LIMITER, old = "(client, WINDOW)", new = '(client, WINDOW .. "ms")' },
-      { file = "spec/nginx/examples_spec.lua", old = 'expire("ann", 1)', new = 'expire("ann", "1ms")' },
+      {
+        file = "spec/nginx/examples_spec.lua",
+        old = 'expire("ann", 1)',
+        new = 'expire("ann", "1ms")',
+      },
     },
   },
   [NGINX .. "login keeps a user over a restart, renews the login, and ends it"] = {
@@ -32,7 +36,11 @@ return {
     edits = {
       { file = LOGIN, old = "ttl = IDLE_MS", new = 'ttl = IDLE_MS .. "ms"' },
       { file = LOGIN, old = "(key, IDLE_MS)", new = '(key, IDLE_MS .. "ms")' },
-      { file = "spec/nginx/examples_spec.lua", old = "pairs()()), 1))", new = 'pairs()()), "1ms"))' },
+      {
+        file = "spec/nginx/examples_spec.lua",
+        old = "pairs()()), 1))",
+        new = 'pairs()()), "1ms"))',
+      },
     },
   },
 }

@@ -248,6 +248,13 @@ describe("a number that a reader passes as text", function()
     end)
   end)
 
+  it("fails an erase", function()
+    assert(assert(store:kv("t", { key_format = "tuple" })):put({ "eu", 7 }, "v"))
+    local _, message, code = store:topic "t":erase({ { "eu", "7" } }, { key_format = "tuple" })
+    assert.equal("not_found", code)
+    assert.matches('["eu",7] exists', message, 1, true)
+  end)
+
   it("fails the commands delete and dump", function()
     local directory, own = commands.begin()
     local tbl = assert(own:kv("t", { key_format = "tuple" }))

@@ -8,39 +8,58 @@ local errors = require "sediment.base.errors"
 
 local mistakes = {}
 
--- The C modules record their mistakes in the same field (sdml_note_mistake).
-local shared = getmetatable(errors.new("", ""))
+local GENERATION_SIZE = 256
+
+-- The recorded problems, as keys. Two generations bound the memory.
+local recent, older, size = {}, {}, 0
 
 --- Records a mistake that the caller is about to raise, alone or as part of a message.
 ---@param problem string
 ---@return string problem
 function mistakes.note(problem)
-  shared.last_mistake = problem
+  if recent[problem] then return problem end
+  if size == GENERATION_SIZE then recent, older, size = {}, recent, 0 end
+  recent[problem], size = true, size + 1
   return problem
 end
 
+local function find_in(text, problems)
+  for problem in pairs(problems) do
+    if text:find(problem, 1, true) then return problem end
+  end
+end
+
+--- Returns the recorded problem that a message or a raised value reports.
+---@param failure any
+---@return string?
+function mistakes.find(failure)
+  local text = type(failure) == "table" and rawget(failure, "message") or failure
+  if type(text) ~= "string" then return nil end
+  return find_in(text, recent) or find_in(text, older)
+end
+
 -- A time in seconds that a record has brought fails only that record.
-local function is_time_of_record(record)
-  local digits = shared.last_mistake:match "^(%d+) is in seconds"
+local function is_time_of_record(problem, record)
+  local digits = problem:match "^(%d+) is in seconds"
   if not digits then return false end
   local value = record.raw_value or record.value
   local is_in_value = type(value) == "string" and value:find(digits, 1, true) ~= nil
   return is_in_value or record.timestamp == tonumber(digits)
 end
 
---- Whether a message or a raised value reports the mistake that was recorded last.
+--- Whether a message or a raised value reports a mistake.
 ---@param failure any
 ---@param record? table the record or the task that has failed
 ---@return boolean
 function mistakes.is(failure, record)
-  local text = type(failure) == "table" and rawget(failure, "message") or failure
-  if type(text) ~= "string" or not shared.last_mistake then return false end
-  if not text:find(shared.last_mistake, 1, true) then return false end
-  return not (record and is_time_of_record(record))
+  local problem = mistakes.find(failure)
+  if not problem then return false end
+  for _, its_record in ipairs(record and (record.records or { record }) or {}) do
+    if is_time_of_record(problem, its_record) then return false end
+  end
+  return true
 end
 
---- The problem that was recorded last, for a worker thread to pass to its caller's Lua state.
----@return string?
-function mistakes.last() return shared.last_mistake end
+getmetatable(errors.new("", "")).on_mistake = mistakes.note -- for sdml_note_mistake
 
 return mistakes

@@ -6,6 +6,8 @@ local errors = require "sediment.base.errors"
 local format = require "sediment.format"
 local keyed = require "sediment.table.values.key_format"
 local keys = require "sediment.admin.topics.keys"
+local text_ids = require "sediment.table.values.text_ids"
+local tuple = require "sediment.format.tuple"
 
 local erase_keys = {}
 
@@ -13,6 +15,7 @@ local NUMBER_FORMATS = { "int32", "int64", "double" }
 local NOT_WRITABLE = "key_format: '%s' has several spellings of a key; use `sediment erase`"
 local MISSED = "key %s was not erased, because the topic has it in the format %s; "
   .. "pass that as key_format"
+local TEXT_ID = "key %s was not erased, but %s exists; pass its numbers without quotes"
 
 ---@param name any
 ---@return sediment.format?
@@ -44,12 +47,7 @@ function erase_keys.set(given, key_format)
   return set
 end
 
---- Fails if a key that had no records is a number that a table with a `key_format` has written.
----@param topic sediment.topic
----@param absent string[]
----@param has_windows boolean
-function erase_keys.check_absent(topic, absent, has_windows)
-  local missed = {}
+local function add_numbers(missed, absent)
   for _, name in ipairs(absent[1] and NUMBER_FORMATS or {}) do
     local encode = format.new("key", name).encode --[[@as function]]
     for _, key in ipairs(absent) do
@@ -57,6 +55,26 @@ function erase_keys.check_absent(topic, absent, has_windows)
       if bytes and not missed[bytes] then missed[bytes] = MISSED:format(check.shown(key), name) end
     end
   end
+end
+
+local function add_tuples(missed, absent)
+  for _, key in ipairs(absent) do
+    for _, variant in ipairs(tuple.text(key) and text_ids.variants(key) or {}) do
+      missed[variant] = TEXT_ID:format(tuple.text(key), tuple.text(variant))
+    end
+  end
+end
+
+--- Fails if a key that had no records is text for a number that the topic has: a part of a tuple,
+--- or without a `key_format`, a whole key.
+---@param topic sediment.topic
+---@param absent string[] as they are stored
+---@param has_windows boolean
+---@param has_key_format boolean
+function erase_keys.check_absent(topic, absent, has_windows, has_key_format)
+  local missed = {}
+  if not has_key_format then add_numbers(missed, absent) end
+  add_tuples(missed, absent)
   if not next(missed) then return end
   keys.scan(topic, {}, function(_, _, key, value)
     if has_windows then key = erase_windows.key_of(key) end

@@ -17,6 +17,7 @@ function coalescing.put(of, key, text)
   local bytes = outbox.bytes
   if size > target.safe_bytes or outbox.is_muted then return false end
   if outbox.thread then outbox:check_caller() end
+  if outbox.life.run then return false end -- The general path rejects a bypassed transaction.
   target.has_other_write = true
   local version = target.versions[key]
   if not version then

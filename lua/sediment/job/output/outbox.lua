@@ -3,6 +3,7 @@
 -- the commit rejected would stop the job for good.
 local Borrowed = require "sediment.job.output.table.cache_invalidation"
 local Target = require "sediment.job.output.target"
+local bypass = require "sediment.base.bypass"
 local check = require "sediment.base.check"
 local conditions = require "sediment.job.output.conditions"
 local core = require "sediment.core"
@@ -137,6 +138,8 @@ end
 
 local function push(self, target, key, value, extra, size)
   self:check_caller()
+  -- A transaction of the program's own store would not undo this write.
+  if self.life.run then bypass.check_write(self.life, target.name) end
   if self.on_full then
     if self.pace and self.length % PACE_ITEMS == 0 then self.pace() end
     -- A large transaction would block an event loop, and take much memory.
