@@ -124,6 +124,17 @@ describe("resty.sediment over a cluster", function()
     assert.matches("transaction.*header_filter", run "return failure")
   end)
 
+  it("harms no other request if a client disconnects while a reader opens", function()
+    assert(topic:append("a", "1"))
+    start { workers = 1, server = "lua_check_client_abort on;" }
+    local endless = require("scripts").quote "while true do topic:records { partition = 0 } end"
+    for _ = 1, 5 do
+      begin("/run", "-m 0.1 --data-binary " .. endless):read "*a"
+      assert.equal("a", run "collectgarbage() return (select(2, topic:records()()))")
+    end
+    assert.equal("", nginx:errors())
+  end)
+
   it("raises busy for a read of an unfinished shared table where it cannot wait", function()
     assert(topic:append("a", "1"))
     start {

@@ -216,6 +216,10 @@ local function drop(self, place)
   core.stop(place.agent, 0)
 end
 
+-- The finalizer's upvalues must be closed before the caller yields. nginx reuses the coroutine of an
+-- aborted request without closing them, so they would then point into another request's stack.
+local function new_guard_of(self, place) return on_collection(function() drop(self, place) end) end
+
 local function new_place(self, name)
   local own, agent, message, code
   if name then own, message, code = own_agent(self, name)
@@ -230,7 +234,7 @@ end
 function Agents:keep(ms, name, task, ...)
   local place, message, code = new_place(self, name)
   if not place then return nil, message, code end
-  local guard = on_collection(function() drop(self, place) end)
+  local guard = new_guard_of(self, place)
   local ok, opened
   ok, opened, message, code = pcall(ask_of, self, place.agent, ms, task, place.number, ...)
   if ok and opened then return setmetatable({ agents = self, place = place, guard = guard }, Kept) end
