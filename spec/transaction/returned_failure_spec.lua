@@ -85,6 +85,19 @@ describe("a transaction whose function returns nil and a message", function()
     assert.same({ 2, 0 }, { calls, queue:stats().backlog })
   end)
 
+  it("fails a task whose function has not looked at the result", function()
+    assert(store:topic("tasks", {}):append("k", "v"))
+    local queue, calls = assert(store:queue("tasks", { group = "workers", backoff_ms = 0 })), 0
+    assert(queue:work(function()
+      calls = calls + 1
+      store:transaction(function(tx)
+        tx:put(accounts, calls == 1 and "gone" or "a", "1", { keep_ttl = true })
+        if calls == 2 then return false, "declined" end
+      end)
+    end, { timeout_ms = 100 }))
+    assert.same({ 3, "1" }, { calls, (accounts:get "a") })
+  end)
+
   it("keeps its results if it has not written", function()
     assert.same({ true, nil, "100" },
       { store:transaction(function(tx) return tx:get(accounts, "b"), tx:get(accounts, "a") end) })

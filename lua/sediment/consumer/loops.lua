@@ -17,6 +17,11 @@ local function is_redelivered(consumer, record)
   return code == "fenced" or (position ~= nil and position <= record.offset)
 end
 
+-- A transaction can have committed it.
+local function is_committed(consumer, record)
+  return (consumer:committed(record.topic, record.partition) or 0) > record.offset
+end
+
 --- Returns the state of a new loop, which its iterator keeps current.
 ---@param consumer table
 ---@param every? integer
@@ -24,7 +29,7 @@ end
 function loops.begin(consumer, every)
   local loop = consumer.backend.loop or { record = false }
   local record = loop.record
-  if record and not is_redelivered(consumer, record) then
+  if record and not (is_redelivered(consumer, record) or is_committed(consumer, record)) then
     usage.raise(LEFT_EARLY:format(record.offset, record.topic, record.partition))
   end
   consumer.backend.loop, loop.record = loop, false

@@ -13,8 +13,9 @@ local function running() return coroutine.running() or unchecked_errors end
 ---@param code? string
 ---@return boolean
 function unchecked_errors.is_condition(method, code)
-  if code == "not_found" then return method == "expire" or method == "put" end -- with keep_ttl
-  return code == "aborted" or code == "conflict"
+  if code == "not_found" then return method == "expire" end
+  if code == "aborted" then return method ~= "return" end -- The function has returned a failure.
+  return code == "conflict"
 end
 
 ---@param message string

@@ -49,11 +49,14 @@ local function find_only_numbers(tbl, parts, position)
   return key and not probes.first(tbl, { prefix = head, from = head .. AFTER_NUMBERS }) and key
 end
 
-local function check_digits(tbl, parts, position, digits, name)
+local function check_digits(tbl, stored, name, position, digits)
+  local parts = tuple.split(stored[name])
   local key = find_only_numbers(tbl, parts, position)
   if key then usage.raise(text_ids.problem(tbl.name, key)) end
-  -- The option `after` only continues an iteration, in the stored order.
-  key = name ~= "after" and find_missed(tbl, parts, position, digits)
+  -- The option `after` only continues an iteration. In a single bound such as { id, time }, the
+  -- digits name one id.
+  local may_be_start = name ~= "after" and (position == #parts or (stored.from and stored.to))
+  key = may_be_start and find_missed(tbl, parts, position, digits)
   if key then usage.raise(PROBLEM:format(digits, tbl.name, tuple.text(key))) end
 end
 
@@ -71,7 +74,7 @@ local function check_bound(tbl, values, name, stored)
   for position, value in ipairs(values) do
     local is_digits = type(value) == "string" and value:find "^%d+$"
     if is_digits and position > count_fixed(stored) then
-      check_digits(tbl, tuple.split(stored[name]), position, value, name)
+      check_digits(tbl, stored, name, position, value)
     end
   end
 end

@@ -100,12 +100,12 @@ function text_ids.check_key(tbl, bytes)
   if meant then usage.raise(text_ids.problem(tbl.name, meant)) end
 end
 
---- Call before a key is deleted. A deletion reads nothing, unless the key may be the wrong one.
+--- Call before a key is deleted.
 ---@param tbl table of stored keys, or a job's
 ---@param bytes string
-function text_ids.check_deletion(tbl, bytes)
-  if not text_ids.variants(bytes)[1] then return end
-  probes.update(tbl)
+---@param updates? boolean bring the table up to date first, if the key may be the wrong one
+function text_ids.check_deletion(tbl, bytes, updates)
+  if updates and text_ids.variants(bytes)[1] then probes.update(tbl) end
   local meant = text_ids.find_key(tbl, bytes)
   if meant and not probes.has(tbl, bytes) then usage.raise(text_ids.problem(tbl.name, meant)) end
 end
