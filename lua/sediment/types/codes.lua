@@ -24,7 +24,7 @@
 ---| "busy"
 ---| "would_block" # this nginx phase cannot wait for the remote tier
 ---| "conflict" # the key is not at the if_offset of a table's put or delete
----| "aborted" # a transaction's function has called tx:abort
+---| "aborted" # a transaction's function has called tx:abort, or has returned a failure
 ---| "unavailable" # of a Kafka cluster: no broker that could answer is to be reached
 ---| "timeout" # of a Kafka cluster: no answer within timeout_ms
 ---| "unauthorized" # by a Kafka cluster: who one is, or what one may do

@@ -15,8 +15,8 @@ local CHECKPOINT = "warning: the group's script resumes from its checkpoint, not
 
 ---@param command table
 function seek.define(command)
-  local description = "Move the group to earliest, latest, an offset, a time such as "
-    .. "2026-10-30T12:00 (UTC), or an age such as 2h. The group must have no members."
+  local description = "Move the group to earliest, latest, an offset of one partition, a time "
+    .. "such as 2026-10-30T12:00 (UTC), or an age such as 2h. The group must have no members."
   arguments.time(command, "--seek", description, arguments.position):argname "POSITION"
   command
     :option("-t --topic", "With --seek: the topic. Can be repeated.")
