@@ -5,6 +5,7 @@
 #define SDM_CATALOG_TOPICS_FILE_H
 
 #include "catalog/partitionings.h"
+#include "catalog/view_status.h"
 #include "config/config.h"
 #include "format/checkpoint.h"
 
@@ -18,6 +19,7 @@ typedef struct sdm_topic_entry {
   sdm_topic_state state;
   sdm_config_set config;
   sdm_partitionings earlier;
+  sdm_view_status view_status;
 } sdm_topic_entry;
 
 static inline sdm_partitioning sdm_topic_partitioning(const sdm_topic_entry *e) {

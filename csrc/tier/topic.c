@@ -28,6 +28,7 @@ static int describe(sdm_tier_session *t, const sdm_topic_entry *e, description *
   sdm_log_config cfg;
   *file.defaults.remote_url = 0;
   sdm_config_clear_kind(&copy.config);
+  copy.view_status = SDM_VIEW_NONE;
   /* In a description, no retention.ms means seven days. */
   sdm_config_inherit_if_unset(&copy.config, &t->defaults.configs, "retention.ms", -1);
   *d = (description){.known = sdm_tier_record_topic(&t->record, &e->id, e->name)};

@@ -88,7 +88,8 @@ int sdml_ffi_map_get(sdml_map *m, const char *key, int key_size, char *value, in
   sdm_table_file *f = m->table ? sdm_table_view(m->table) : NULL;
   sdm_table_entry e;
   int rc = f ? sdm_table_find(f, key, (size_t)key_size, &e) : SDM_NOT_FOUND;
-  if (rc != 1 || e.value_size > capacity) return rc == 0 ? -1 : -2;
+  if (rc < 0 || sdml_map_is_doubtful(m)) return -2;
+  if (rc == 0 || e.value_size > capacity) return rc == 0 ? -1 : -2;
   if (e.deadline != 0) {
     if (has_own_time || m->topic->store->has_clock) return -2;
     if (sdm_table_entry_has_expired(&e, sdm_wall_ms())) return -1;

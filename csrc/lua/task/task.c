@@ -62,6 +62,15 @@ static int begin_kind(lua_State *L) {
   return push_begun(L, sdm_task_claim_kind(t->topic, kind, sdml_last_now(t->store), task), task);
 }
 
+/* core.begin_view_status(topic, status) */
+static int begin_view_status(lua_State *L) {
+  sdm_view_status status = (sdm_view_status)luaL_checkoption(L, 2, NULL, SDM_VIEW_STATUSES);
+  sdm_task **task = new_handle(L);
+  sdml_topic *t = sdml_topic_check(L, 1);
+  int rc = sdm_task_set_view_status(t->topic, status, sdml_last_now(t->store), task);
+  return push_begun(L, rc, task);
+}
+
 /* core.begin_partitions(topic, count) */
 static int begin_partitions(lua_State *L) {
   int64_t count = sdml_int(L, 2, 2, "count");
@@ -171,14 +180,21 @@ static int claim_once(lua_State *L) {
 void sdml_open_tasks(lua_State *L) {
   static const luaL_Reg methods[] = {{"poll", task_poll}, {"close", task_close}, {NULL, NULL}};
   static const luaL_Reg meta[] = {{"__gc", task_close}, {NULL, NULL}};
-  static const luaL_Reg functions[] = {
-      {"begin_reserve", begin_reserve},     {"begin_expiry", begin_expiry},
-      {"begin_kind", begin_kind},           {"begin_partitions", begin_partitions},
-      {"begin_reopen", begin_reopen},       {"begin_snapshot_commit", begin_snapshot_commit},
-      {"begin_shrink", begin_shrink},       {"next_partition", next_partition},
-      {"pcall_unflushed", pcall_unflushed}, {"begin_topic", begin_topic},
-      {"begin_note", begin_note},           {"begin_open", begin_open},
-      {"claim_once", claim_once},           {NULL, NULL}};
+  static const luaL_Reg functions[] = {{"begin_reserve", begin_reserve},
+                                       {"begin_expiry", begin_expiry},
+                                       {"begin_kind", begin_kind},
+                                       {"begin_partitions", begin_partitions},
+                                       {"begin_reopen", begin_reopen},
+                                       {"begin_snapshot_commit", begin_snapshot_commit},
+                                       {"begin_shrink", begin_shrink},
+                                       {"next_partition", next_partition},
+                                       {"pcall_unflushed", pcall_unflushed},
+                                       {"begin_topic", begin_topic},
+                                       {"begin_note", begin_note},
+                                       {"begin_open", begin_open},
+                                       {"claim_once", claim_once},
+                                       {"begin_view_status", begin_view_status},
+                                       {NULL, NULL}};
   luaL_setfuncs(L, functions, 0);
   sdml_class(L, TASK, methods, meta);
   lua_pop(L, 1);

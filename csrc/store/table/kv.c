@@ -1,4 +1,4 @@
-/* Saves a table's kind, and asks its policy script whether that would suit one. */
+/* Saves a table's kind and a view's status, and asks whether a policy script suits a table. */
 #include "store/table/kv.h"
 
 #include "cleaner/policy.h"
@@ -24,6 +24,24 @@ int sdm_topic_claim_kind(sdm_topic *t, sdm_topic_kind kind) {
   if (rc <= 0) return rc;
   if ((rc = sdm_store_topics_lock(t->store)) < 0) return rc;
   rc = claim_locked(t, kind);
+  sdm_store_topics_unlock(t->store);
+  return rc < 0 ? rc : sdm_topic_check(t);
+}
+
+static int set_status_locked(sdm_topic *t, sdm_view_status status) {
+  const sdm_topic_entry *e = sdm_topics_find_this(&t->store->topics, t->entry.name, &t->entry.id);
+  if (!e) return sdm_store_topic_deleted(t->entry.name);
+  sdm_topic_entry changed = *e;
+  changed.view_status = status;
+  return sdm_store_topics_save_entry(t->store, &changed);
+}
+
+int sdm_topic_set_view_status(sdm_topic *t, sdm_view_status status) {
+  int rc = sdm_topic_check(t);
+  if (rc < 0 || t->entry.view_status == status) return rc;
+  if ((rc = sdm_store_check_writable(t->store)) < 0) return rc;
+  if ((rc = sdm_store_topics_lock(t->store)) < 0) return rc;
+  rc = set_status_locked(t, status);
   sdm_store_topics_unlock(t->store);
   return rc < 0 ? rc : sdm_topic_check(t);
 }

@@ -2,6 +2,7 @@
 #ifndef SDM_STORE_TABLE_KV_H
 #define SDM_STORE_TABLE_KV_H
 
+#include "catalog/view_status.h"
 #include "config/config.h"
 
 /* Saves the kind, by the rule of sdm_config_claim_kind. It does nothing in a read-only store. */
@@ -13,5 +14,8 @@ int sdm_topic_lacks_kind(sdm_topic *t, sdm_topic_kind kind);
 /* Whether the topic's script returns "delete" for a segment that is as old and as large as any can
 ** be. False proves nothing: only the kind rules a deletion out. */
 bool sdm_topic_script_deletes_segments(sdm_topic *t, int64_t now);
+
+/* Durably saves the status, unless the topic has it. */
+int sdm_topic_set_view_status(sdm_topic *t, sdm_view_status status);
 
 #endif

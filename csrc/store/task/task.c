@@ -19,6 +19,7 @@ typedef struct topic_task {
   int64_t now, count;
   int32_t partition;
   sdm_topic_kind kind;
+  sdm_view_status status;
   bool purges;
   sdm_snapshot_writer *writer;
 } topic_task;
@@ -112,6 +113,15 @@ int sdm_task_claim_kind(sdm_topic *t, sdm_topic_kind kind, int64_t now, sdm_task
   int rc = sdm_topic_lacks_kind(t, kind);
   if (rc <= 0) return rc;
   return begin(t, &(topic_task){.work = claim_kind, .now = now, .kind = kind}, out);
+}
+
+static int set_view_status(const topic_task *k, sdm_topic *t) {
+  return sdm_topic_set_view_status(t, k->status);
+}
+
+int sdm_task_set_view_status(sdm_topic *t, sdm_view_status status, int64_t now, sdm_task **out) {
+  *out = NULL;
+  return begin(t, &(topic_task){.work = set_view_status, .now = now, .status = status}, out);
 }
 
 static int reopen_table(const topic_task *k, sdm_topic *t) {

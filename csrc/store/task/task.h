@@ -3,6 +3,7 @@
 #ifndef SDM_STORE_TASK_TASK_H
 #define SDM_STORE_TASK_TASK_H
 
+#include "catalog/view_status.h"
 #include "config/config.h"
 #include "store/flusher.h"
 #include "store/snapshot/snapshot.h"
@@ -19,6 +20,9 @@ int sdm_task_add_partitions(sdm_topic *t, int64_t count, int64_t now, sdm_task *
 
 /* sdm_topic_claim_kind */
 int sdm_task_claim_kind(sdm_topic *t, sdm_topic_kind kind, int64_t now, sdm_task **out);
+
+/* sdm_topic_set_view_status */
+int sdm_task_set_view_status(sdm_topic *t, sdm_view_status status, int64_t now, sdm_task **out);
 
 /* sdm_table_reopen */
 int sdm_task_reopen_table(sdm_table *table, sdm_topic *t, int64_t now, sdm_task **out);
