@@ -19,7 +19,7 @@ local varied = {
   end },
   { from = "orders", map = amount },
 }
-return { group = "shop", format = "json", schema = "v" .. version, views = {
+local views = {
   lines = { from = "orders", with = { "customers" }, map = function(order, view)
     local customer = view:get("customers", order.customer)
     return { region = customer and customer.region, amount = amount(order) }
@@ -30,7 +30,9 @@ return { group = "shop", format = "json", schema = "v" .. version, views = {
   end },
   regions = { from = "lines", sum = function(line, view) view:emit(line.region, line.amount) end },
   varied = varied[version %% 3 + 1],
-} }
+}
+for _, name in ipairs { "lines", "spent", "varied" } do views[name].on_error = "skip" end
+return { group = "shop", format = "json", schema = "v" .. version, views = views }
 ]]
 
 --- `on_row` is the text of a function that is called with the version whenever an order is read.
@@ -58,7 +60,8 @@ function shop.fill(inputs, big, others)
   end
 end
 
---- A bad order is never a good one, since a changed script stops if it would remove a row.
+--- The views skip the bad orders. Those are never good ones, since a row with results makes reads
+--- raise if it fails in a rebuild.
 function shop.change(inputs, big, others, options)
   local random = math.random
   local tbl, key, row, choice = inputs.orders, "o" .. random(others), nil, random(10)

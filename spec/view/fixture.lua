@@ -1,4 +1,6 @@
 -- What the specs of views share: a local store, tables of JSON, and jobs whose log is kept.
+local check = require "sediment.base.check"
+local cjson = require "cjson"
 local disk = require "disk"
 local jobs = require "job.fixture"
 local scripts = require "scripts"
@@ -68,6 +70,41 @@ function fixture.rows(name, key_format)
   return read(name, { format = "json", key_format = key_format })
 end
 
+--- The rows that a consumer of a view's topic ends up with. It gets them even if reads raise.
+function fixture.consumed(name)
+  local rows = {}
+  for _, key, text in assert(fixture.store:topic(name)):records() do
+    rows[key] = text and cjson.decode(text)
+  end
+  return rows
+end
+
+--- The keys of those rows, sorted, in one text.
+function fixture.consumed_keys(name)
+  return table.concat(check.sorted_keys(fixture.consumed(name)), " ")
+end
+
+--- Calls a method of a new handle, which remembers nothing, like one in a new worker.
+function fixture.call(name, method, ...)
+  local tbl = assert(fixture.store:kv(name, { format = "json" }))
+  local ok, result = pcall(tbl[method], tbl, ...)
+  assert(tbl:close())
+  if not ok then error(result, 0) end
+  return result
+end
+
+function fixture.get(name, key) return fixture.call(name, "get", key) end
+
+function fixture.is_ready(name) return fixture.call(name, "ready") end
+
+--- Checks that a call raises the error of a view that cannot be read.
+function fixture.raises(pattern, f, ...)
+  local ok, raised = pcall(f, ...)
+  if ok then error("the read has succeeded", 2) end
+  local is_expected = type(raised) == "table" and raised.code == "script"
+  if not (is_expected and raised.message:find(pattern)) then error(tostring(raised), 2) end
+end
+
 --- The messages of a view's failures, by "row/KEY" or "group/KEY".
 function fixture.failures(name) return read(name .. ".memo", nil, "failed/") end
 
@@ -84,6 +121,17 @@ fixture.drain = jobs.drain
 fixture.fails = jobs.fails
 
 function fixture.build(views, schema) return assert(jobs.drain(fixture.script(views, schema))) end
+
+--- Like `build`, but `wait` must return an error of a view. Returns the job's stats.
+function fixture.build_failing(pattern, views, schema, options)
+  local job = assert(fixture.store:job(fixture.script(views, schema), options))
+  local done, message, code = job:wait(60000)
+  local stats = job:stats()
+  assert(job:close())
+  if done then error("no view fails", 2) end
+  if code ~= "script" or not message:find(pattern) then error(code .. ": " .. message, 2) end
+  return stats
+end
 
 --- Writes views.lua, a script of the group g with these entries, and returns its path.
 function fixture.write_script(entries)
