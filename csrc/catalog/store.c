@@ -57,6 +57,7 @@ void sdm_store_unref(sdm_store *s) {
   sdm_offsets_forget(&s->env);
   sdm_topics_free(&s->topics);
   sdm_buf_free(&s->owned_ids);
+  sdm_buf_free(&s->found_views);
   sdm_membership_free(s);
   sdm_remote_unref(s->env.remote);
   sdm_fs_unref(s->pinned);

@@ -6,6 +6,7 @@
 #include "convert/kinds.h"
 #include "convert/markers.h"
 #include "convert/owners.h"
+#include "convert/views.h"
 
 /* The id follows from the oldest topic's. So all processes agree on it before it is saved, and a
 ** backup from before the conversion gets the same one unless that topic was deleted in between. */
@@ -38,6 +39,7 @@ int sdm_convert_topics(const sdm_store *s, sdm_topics_file *topics) {
     sdm_topic_entry *e = topics->entries[i];
     if (e->state != SDM_TOPIC_LIVE) continue;
     keep_built_ins(e, &topics->defaults);
+    e->view_status = sdm_found_view_status(s, e);
     rc = sdm_convert_kind(s, e);
   }
   return rc;
@@ -51,9 +53,10 @@ static bool is_outdated(sdm_store *s) {
 }
 
 /* The topics file was read before the logs could be, so it is converted once more. */
-static int apply_owners(sdm_store *s, int64_t now) {
+static int apply_logs(sdm_store *s, int64_t now) {
   int rc = sdm_find_owned_topics(s, now);
-  if (rc < 0 || s->owned_ids.size == 0) return rc;
+  if (rc == 0) rc = sdm_find_views(s, now);
+  if (rc < 0 || s->owned_ids.size + s->found_views.size == 0) return rc;
   sdm_mutex_lock(&s->lock);
   if (sdm_topics_is_outdated(&s->topics)) rc = sdm_convert_topics(s, &s->topics);
   sdm_mutex_unlock(&s->lock);
@@ -74,7 +77,7 @@ static int save(sdm_store *s) {
 
 int sdm_convert_store(sdm_store *s, int64_t now) {
   if (!is_outdated(s)) return 0;
-  int rc = apply_owners(s, now);
+  int rc = apply_logs(s, now);
   if (rc < 0 || !s->env.writable) return rc;
   rc = save(s);
   return rc == SDM_DISK_FULL ? 0 : rc;
