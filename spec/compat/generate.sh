@@ -42,16 +42,14 @@ for ending in closed killed; do
     generate "format-$version-$ending" write_store "$ending"
     generate "newcomer-$version-$ending" write_new_group "$ending"
     generate "late-purge-$version-$ending" write_late_purge "$ending"
-    for name in state progress application declared scripted ready shipping kinds; do
+    for name in state progress application declared scripted shipping kinds; do
         generate "$name-$version-$ending" "write_$name" "$ending"
     done
 done
 generate "journal-$version" write_journal killed
 for name in tiered windows queue expiries holds reminders edited views modules amounts summary \
-    mirrored backups; do
+    mirrored backups statuses; do
     generate "$name-$version" "write_$name" closed
 done
 generate "gap-$version" write_crash_gap closed
-generate "rejected-$version" write_failed_edit closed
-generate "tentative-$version" write_tentative_edit closed
 generate "bookkeeping-$version" write_amounts closed

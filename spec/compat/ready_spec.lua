@@ -1,35 +1,11 @@
--- table:ready() in a stored fixture (see write_ready.lua), and in stores that did not save it.
+-- table:ready() after the conversion of stores whose releases did not save it.
 local disk = require "disk"
-local logged = require "logged"
 local mirrored = require "mirrored"
 local releases = require "releases"
 local scripts = require "scripts"
 local support = require "support"
 
-local EXTRACT = "tar --warning=no-timestamp -xzSf spec/compat/data/%s -C '%s'"
-
 local function is_ready(store, name) return assert(store:kv(name)):ready() end
-
-for _, archive in ipairs(disk.fixtures "ready") do
-  describe("the views in " .. archive, function()
-    after_each(support.cleanup)
-
-    it("are ready as their jobs have saved it, whatever rows they have", function()
-      local directory = support.foreign()
-      assert.equal(0, disk.run(EXTRACT:format(archive, directory)))
-      local store = support.open(directory .. "store")
-      local total, copy = assert(store:kv "total"), assert(store:kv "copy")
-      assert.same({ true, 0 }, { total:ready(), (total:count()) })
-      assert.same({ false, true }, { copy:ready(), copy:count() > 0 })
-      logged(function()
-        local views = { copy = { from = "names", map = tostring } }
-        local job = assert(store:job { group = "copies", schema = 1, views = views })
-        assert(job:wait() and job:close())
-      end)
-      assert.same({ true, 300 }, { copy:ready(), (copy:count()) })
-    end)
-  end)
-end
 
 local SCRIPT = [[return { group = "g", views = {
   total = { from = "scores", sum = function(n, view) %s end },
@@ -47,7 +23,6 @@ local scores = assert(store:kv "scores")
 %s
 assert(store:close())]]
 
--- Releases 0.7.0 and 0.8.0 did not store whether a view is ready, so it is read from the memo.
 local function cases(release)
   local old = releases.build(releases.COMMITS[release])
   if not old then return pending("needs " .. release .. " in the git history") end
@@ -89,9 +64,25 @@ local function cases(release)
 
   if release == "0.7.0" then return end
 
+  it("is false only for the view that an unfinished edit has added", function()
+    assert.equal(0, run(old, GOOD))
+    local added = 'added = { from = "scores", map = function() os.exit(3) end }, empty ='
+    disk.write(directory .. "views.lua", (SCRIPT:format(GOOD):gsub("empty =", added)))
+    assert.equal(3, (select(2, releases.sediment(old, directory, "run -q views.lua"))))
+    assert.same({ true, true, true }, answers())
+    assert.is_false(is_ready(support.open(directory .. "store"), "added"))
+  end)
+
+  it("is false for a table that has replaced a view, which stays readable", function()
+    assert.equal(0, run(old, GOOD))
+    write_with_release 'assert(store:delete_topic "copy" and store:kv "copy":put("mine", "1"))'
+    assert.same({ true, false, true }, answers())
+    assert.equal("1", (support.open(directory .. "store"):kv "copy":get "mine"))
+  end)
+
   it("is false after its first build has failed on every row", function()
     run(old, TYPO)
-    assert.same({ false, false, true }, answers())
+    assert.same({ false, false, false }, answers())
     run(scripts.root, TYPO)
     assert.same({ false, false, true }, answers())
   end)

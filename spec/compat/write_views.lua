@@ -38,7 +38,8 @@ local function run(name, text, memo_name, is_due)
     if is_due and is_due(memo) then error("interrupted", 0) end
   end
   local job = assert(store:job(path))
-  assert((job:wait() == true) == not is_due)
+  local failure = select(2, job:wait()) or ""
+  assert((failure:find "^interrupted" ~= nil) == (is_due ~= nil), failure)
   job:close()
 end
 
