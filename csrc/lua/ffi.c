@@ -38,6 +38,7 @@ static const struct {
     {"transaction_read", (any_function *)sdml_ffi_transaction_read},
     {"transaction_start", (any_function *)sdml_ffi_transaction_start},
     {"ttl_ms", (any_function *)sdml_ffi_ttl_ms},
+    {"view_may_fail", (any_function *)sdml_ffi_view_may_fail},
 };
 
 /* core.failure(code) -> nil, message, code of an FFI call that has just failed */

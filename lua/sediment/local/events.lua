@@ -2,6 +2,7 @@
 local check = require "sediment.base.check"
 local core = require "sediment.core"
 local deferred = require "sediment.table.kv.before_fork"
+local view_handle = require "sediment.table.kv.view"
 
 ---@class sediment.events
 ---@field package signal any the C module's object
@@ -37,8 +38,9 @@ end
 ---@return true?, string?, string?
 function Events:watch(object)
   signal_of(self, "watch")
+  local resolve = view_handle.is_handle(object) and view_handle.resolve or deferred.resolve
   local why, its_code
-  object, why, its_code = deferred.resolve(object, "watch")
+  object, why, its_code = resolve(object, "watch")
   if not object and why then return nil, why, its_code end
   local topics = topics_of(object)
   if not topics then

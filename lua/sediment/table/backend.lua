@@ -17,6 +17,7 @@ local backend = {}
 ---@field pins_topic boolean a handle never reads a later topic of the same name
 ---@field reports_compaction boolean `bounds` has an exact purge floor and cleaned end
 ---@field has_views? boolean jobs can keep views in its store
+---@field view_may_fail? fun(topic: any): boolean with `has_views`; false if all its reads are right
 ---@field life fun(store: any): { closed: boolean }
 ---@field now fun(store: any): integer
 ---@field open_topic fun(store: any, name: string): ...

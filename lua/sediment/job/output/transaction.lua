@@ -10,6 +10,7 @@ local ranges = require "sediment.transaction.ranges"
 local tables = require "sediment.job.output.table"
 local transaction = require "sediment.transaction"
 local usage = require "sediment.base.usage"
+local view_reads = require "sediment.table.rules.view_reads"
 
 local Attempt = { signature = access.JOB_TRANSACTION }
 Attempt.__index = Attempt
@@ -54,12 +55,19 @@ local function read(self, use, tbl, key, is_in_range)
   return value
 end
 
+-- The results of a read, unless the table is a view that could have made it wrong.
+local function confirmed(tbl, key, result)
+  local message, code = view_reads.problem(tbl, key)
+  if message then return nil, message, code end
+  return true, result
+end
+
 function Attempt:get(tbl, key)
   local use = self.tables[tbl]
-  if not use then return true, (access.private_value(tbl, key)) end
+  if not use then return confirmed(tbl, key, (access.private_value(tbl, key))) end
   local done, message, code = start_reading(use, tbl)
   if not done then return nil, message, code end
-  return true, read(self, use, tbl, key)
+  return confirmed(tbl, key, read(self, use, tbl, key))
 end
 
 function Attempt:range(tbl, options)
@@ -67,10 +75,13 @@ function Attempt:range(tbl, options)
   local done, message, code = start_reading(use, tbl)
   if not done then return nil, message, code end
   if not use.since then conditions.note(use.of_job) end
-  return true, use.of_job.view:range(options, {
+  message, code = view_reads.problem(tbl)
+  if message then return nil, message, code end
+  local iterator = use.of_job.view:range(options, {
     get = function(key) return read(self, use, tbl, key, true) end,
     advance = ranges.track(use.ranges, tbl, options),
   })
+  return true, view_reads.each_step(tbl, iterator)
 end
 
 function Attempt:write(tbl, key, text, options)

@@ -58,6 +58,10 @@ function Store:kv(name, options)
   return kv.open(self, name, options, self.scheduler)
 end
 
+function Store.view()
+  return nil, "view is not supported on a Kafka cluster: views need a local store", "unsupported"
+end
+
 -- A script's functions cannot run on a worker thread.
 function Store.job()
   return nil, "job: not supported on a Kafka cluster under a scheduler; copy the input to a local store with a mirror " ..

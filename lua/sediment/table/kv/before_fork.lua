@@ -11,9 +11,11 @@ Deferred.__index = Deferred
 local IDLE = "sediment: the table %s calls on_change only after its first use in each worker; "
   .. "call store:kv in init_worker_by_lua* instead"
 
--- Opening can yield, and the host may drop the request there. So requests do not wait for each
--- other, and the first table to be ready is kept.
-local function open(self, method)
+--- Opening can yield, and the host may drop the request there. So requests do not wait for each
+--- other, and the first table to be ready is kept.
+---@param self { open: function, opened: table|false, closed: boolean }
+---@return any, string?, string?
+local function open(self)
   if self.closed then error("use after close: the table is closed", 3) end
   local tbl, message, code = self.open()
   if tbl then
@@ -22,15 +24,16 @@ local function open(self, method)
     if tbl ~= self.opened then tbl:close() end
   end
   if self.closed then return nil, "the table was closed while it opened", "closed" end
-  return self.opened, message, code
+  return self.opened or nil, message, code
 end
+deferred.open_once = open
 
 local function start(self)
   if self.opened or self.closed then
     self.is_starting = false
     return
   end
-  local ok, tbl, message = pcall(open, self, "kv")
+  local ok, tbl, message = pcall(open, self)
   self.is_starting = false
   local has_opened = ok and tbl
   if has_opened or self.closed then return end
@@ -45,7 +48,7 @@ local function open_for_use(self, method)
     self.is_starting = true
     if not self.scheduler:spawn(start, self) then self.is_starting = false end
   end
-  return open(self, method)
+  return open(self)
 end
 
 for name, row in pairs(methods.ROWS) do

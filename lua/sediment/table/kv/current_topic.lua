@@ -1,13 +1,17 @@
 -- Keeps a table of store:kv on the topic that has its name now, as long as that keeps its keys.
 local backend = require "sediment.table.backend"
+local core = require "sediment.core"
+local errors = require "sediment.base.errors"
 local failures = require "sediment.table.update.failures"
 local offsets = require "sediment.table.rules.returned_offsets"
 local retention = require "sediment.table.rules.retention"
+local view_status = require "sediment.table.view_status"
 
 local kv_topic = {}
 
 ---@class sediment.table.kv_topic
 ---@field follows_cluster boolean whether its reads leave all updates to the background
+---@field needs_view? boolean it is that of store:view
 ---@field contents? any identifies what was built from the topic whose configs were last checked
 ---@field message? string why the last update has found a cluster's topic unusable
 ---@field code? string
@@ -25,9 +29,26 @@ local function log_end(tbl)
   return highest
 end
 
+--- Takes the results of store:topic. A topic that is missing or is no view becomes the failure of a
+--- view that has not been built.
+---@param name string
+---@return any topic, string? message, string? code
+function kv_topic.only_view(name, topic, message, code)
+  local status
+  if topic then status, message, code = core.view_status(topic) end
+  if status == "none" or code == "unknown_topic" then
+    return errors.catch(view_status.raise_unbuilt, name)
+  end
+  if not status then return nil, message, code end
+  return topic
+end
+
 local function move_to_new_topic(tbl)
   local old, old_end = tbl.topic, log_end(tbl)
   local topic, message, code = tbl.log.open_topic(tbl.store, tbl.name)
+  if tbl.kv.needs_view then
+    topic, message, code = kv_topic.only_view(tbl.name, topic, message, code)
+  end
   if code == "unknown_topic" then message = DELETED:format(tbl.name) end
   must(topic, message, code)
   must(retention.require_none(tbl.name, topic))

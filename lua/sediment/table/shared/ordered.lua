@@ -4,6 +4,7 @@ local freshness = require "sediment.table.kv.freshness"
 local less = require("sediment.table.shared.sorted_keys").less
 local range = require "sediment.table.shared.range"
 local usage = require "sediment.base.usage"
+local view_reads = require "sediment.table.rules.view_reads"
 
 local ordered = {}
 
@@ -67,7 +68,7 @@ end
 ---@param walk? sediment.table.walk the iterator's, if it has one
 ---@return fun(): string?, any
 function ordered.loop(self, iterator, walk)
-  iterator = freshness.each_step(self, iterator)
+  iterator = view_reads.each_step(self, freshness.each_step(self, iterator))
   if not walk then return iterator end
   return range.with_short_path(self, walk, iterator)
 end
@@ -86,6 +87,12 @@ end
 function ordered.options(self, argument, options)
   check_ordered(self, "range")
   return (check.options("range", argument, options, OPTIONS, 1))
+end
+
+local function nearest(self, key, reverse)
+  local found, value = range.nearest(self, key, reverse)
+  view_reads.confirm(self)
+  return found, value
 end
 
 ---@param Table sediment.table
@@ -109,7 +116,7 @@ function ordered.add_methods(Table, check_open, to_key)
   function methods:floor(key)
     check_open(self, "floor")
     check_ordered(self, "floor")
-    return range.nearest(self, to_key(key, "floor"), true)
+    return nearest(self, to_key(key, "floor"), true)
   end
 
   --- The least key at or above `key`, and its value; nil if there is none.
@@ -118,7 +125,7 @@ function ordered.add_methods(Table, check_open, to_key)
   function methods:ceiling(key)
     check_open(self, "ceiling")
     check_ordered(self, "ceiling")
-    return range.nearest(self, to_key(key, "ceiling"), false)
+    return nearest(self, to_key(key, "ceiling"), false)
   end
 end
 
