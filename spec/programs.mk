@@ -78,8 +78,8 @@ $(eval $(call memory,luajit))
 
 HISTORY_WRAP := -Wl,--wrap=sdm_store_open_with_mode,--wrap=sdm_store_close,--wrap=getrandom
 
-$(O)/5.4/queue $(O)/5.4/views $(O)/5.4/view_readers: spec/sim/lua_history.c \
-  $(B)/spec/sim/disk.o $(B)/spec/sim/disk_crash.o $(B)/spec/command.o \
+$(O)/5.4/queue $(O)/5.4/views $(O)/5.4/view_readers $(O)/5.4/view_failures: \
+  spec/sim/lua_history.c $(B)/spec/sim/disk.o $(B)/spec/sim/disk_crash.o $(B)/spec/command.o \
   $(LUA_SRC:csrc/%.c=$(B)/5.4/obj/%.o) $(CORE_OBJ) $(O)/mode Makefile spec/programs.mk
 	@mkdir -p $(@D)
 	$(COMPILE) -Ispec -Ispec/support $(CFLAGS_5.4) $(HISTORY_WRAP) -o $@ $(filter %.c %.o,$^) $(LIBS_5.4) $(LDLIBS)

@@ -101,7 +101,7 @@ choose_suite() {                          # choose_suite GROUP/DIRECTORY/NAME
         */rules/model_spec | */table/partitions_spec | */table/feed_property_spec | \
         lua5.4/dict/direct_spec | */lifecycle/* | */view/memo_spec | */view/model_spec | \
         */cleaner/policy_model_spec | */consumer/new_group_model_spec | \
-        luajit/view/kept_rows_spec | luajit/view/traffic_spec) suite=full ;;
+        */view/failure_model_spec | luajit/view/kept_rows_spec | luajit/view/traffic_spec) suite=full ;;
     # Each case of the command starts a process, so the quick suite has only its main specs.
     lua5.4/command/command_spec | lua5.4/command/run_spec | lua5.4/command/put_spec | \
         lua5.4/command/produce_types_spec | lua5.4/command/dry_run_spec) suite=quick ;;
@@ -284,6 +284,7 @@ faults sim/transactions '' transactions '--seed 4 --histories 3'
 faults sim/queue '' 5.4/queue '--seed 3'
 faults sim/views '' 5.4/views '--seed 1'
 faults sim/view_readers '' 5.4/view_readers '--seed 1'
+faults sim/view_failures '' 5.4/view_failures '--seed 1'
 faults sim/expiry asan expiry '--histories 3'
 faults sim/policies '' policies '--histories 3'
 faults sim/policies_failures '' policies '--failures --seed 2 --histories 1'

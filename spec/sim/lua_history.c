@@ -9,7 +9,8 @@
 #include "sim/require.h"
 #include "store/open.h"
 
-static const char USAGE[] = "queue|views|view_readers [--seed N] [--histories N] [--verbose]\n";
+static const char USAGE[] =
+    "queue|views|view_readers|view_failures [--seed N] [--histories N] [--verbose]\n";
 
 enum { MOST_CRASHES = 4096 };
 
