@@ -53,9 +53,10 @@ local job = assert(store:job(scripts.new(group, choice), { from = from }))
 if mode == "follow" then job:run(0) end -- It now has the lock.
 print(pid)
 while mode == "follow" and not os.remove(path .. ".stop") do assert(job:run(5)) end
-assert(job:wait())
-assert(job:stats().complete)
+local ok, message, code = job:wait()
+assert(ok or code == "script", message)
+assert(not ok or job:stats().complete)
 local failing = job:stats().failing_rows
 assert(job:close())
 assert(store:close())
-print("done, failing " .. failing)
+print(("done, failing %d%s"):format(failing, ok and "" or ", reads raise"))

@@ -116,32 +116,17 @@ function events.unchanged(world)
   assert(not world.log:find "lacks %l+ ", world.log)
 end
 
-local function must_stop(before, after)
-  for name in pairs(after.failing) do
-    local what, key = name:match "(%l+)/(.*)"
-    if (what == "row" and before.contributing or before.values)[key] then return true end
-  end
-  return false
-end
-
---- An edit fails if it fails on a row of the view, and otherwise only if it leaves a view nothing
---- but failures. Going back repairs that.
+--- A rollback ends the errors of an edit, also after kills.
 function events.bad_edit(world)
   world:settle()
   local old, at = world.choice, world:int(1, #scripts.CHOSEN)
   world:edit(world:pick { scripts.TYPO, scripts.FAILING_GROUPS, scripts.LETTERS }, at)
-  local name = scripts.CHOSEN[at]
-  local is_bad = must_stop(oracle(world.rows, old)[name], oracle(world.rows, world.choice)[name])
-  local has_stopped = world:run { may_stop = true }
-  is_bad = is_bad or has_stopped and world:has_emptied_view()
-  assert(has_stopped == is_bad, ("%s to %s: %s"):format(old, world.choice, world.log))
-  assert(world:is_complete() ~= has_stopped, "`complete` is wrong after an edit")
+  local failing = oracle(world.rows, old)[scripts.CHOSEN[at]].failing
+  world:run { may_raise = true }
   world.choice = old
-  if not has_stopped then return world:settle() end
-  events.write(world) -- Some of these rows fail in the old script too.
-  assert(not world:run { fuse = world:int(1, 12), may_stop = true }, world.log)
-  assert(not world:run { may_stop = true }, world.log)
-  world:check(world.reported_failing)
+  world:delete_orders(failing) -- The edit may have given those results.
+  world:run { fuse = world:int(1, 12), may_raise = true }
+  world:settle()
 end
 
 --- Kills do not start a rebuild over, and `complete` reports its end.
@@ -182,14 +167,22 @@ end
 
 --- Even with kills, a rebuild writes each key that differs once, and no other.
 function events.quiet_rebuild(world)
+  local old, group = world.choice, world.group
+  if world:one_in(4) then events.group(world) else events.edit(world) end
+  local new, new_group = world.choice, world.group
+  for _, name in ipairs(scripts.CHOSEN) do -- A correction would write some keys twice.
+    world:delete_orders(oracle(world.rows, new)[name].failing)
+  end
+  world.choice, world.group = old, group
   world:settle()
   local before, ends = {}, {}
   for _, name in ipairs(scripts.CHOSEN) do
     before[name], ends[name] = world:contents(name), ends_of(world.store:topic(name))
   end
-  if world:one_in(4) then events.group(world) else events.edit(world) end
-  for _ = 1, world:int(0, 2) do world:run { fuse = world:int(1, 20) } end
-  world:settle()
+  world.choice, world.group = new, new_group
+  for _ = 1, world:int(0, 2) do world:run { fuse = world:int(1, 20), may_raise = true } end
+  if world:run {} then return end
+  world:check(world.reported_failing)
   for _, name in ipairs(scripts.CHOSEN) do check_writes(world, name, before[name], ends[name]) end
 end
 
@@ -247,11 +240,11 @@ end
 --- The rows change while the job works, also during a rebuild.
 function events.follow(world)
   local is_killed = world:one_in(2)
-  local has_stopped = world:run { mode = "follow", is_killed = is_killed, meanwhile = function(pid)
+  local has_raised = world:run { mode = "follow", is_killed = is_killed, meanwhile = function(pid)
     for _ = 1, world:int(1, 10) do events.write(world) end
     if is_killed then os.execute("kill -9 " .. pid) end
   end }
-  if has_stopped or not is_killed then world:check(world.reported_failing) end
+  if has_raised or not is_killed then world:check(world.reported_failing) end
 end
 
 --- Its `wait` covers the rebuild, outside writes and the views of views.
@@ -263,7 +256,7 @@ function events.standby(world)
     for _ = 1, 3 do
       world:write(world:int(1, 20))
       if world:one_in(2) then write_to_view(world) end
-      assert(job:wait(60000))
+      world:wait(job)
       assert(job:stats().state == "standby" and job:stats().complete, "no complete standby")
       world:check(job:stats().failing_rows)
     end
@@ -274,7 +267,7 @@ end
 local LIVE = { "write", "hours", "recreate", "add_partitions", "delete_records", "delete_view" }
 
 local function catch_up(world, job)
-  assert(job:wait(60000))
+  world:wait(job)
   world:check(job:stats().failing_rows)
 end
 

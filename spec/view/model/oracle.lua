@@ -14,11 +14,7 @@ end
 -- Returns what the row's function returns and emits, or nothing if it fails.
 local function call(tables, view, id)
   local emitted, argument = {}, { key = id }
-  local changed = view.changed and scripts.reaches_typo(id) and view.changed
-  function argument.get(_, name, key)
-    assert(not (changed and key and changed[name .. "/" .. key]))
-    return decoded(tables[name][key])
-  end
+  function argument.get(_, name, key) return decoded(tables[name][key]) end
   function argument.emit(_, ...)
     local parts = { ... }
     for i = 1, select("#", ...) do
@@ -52,7 +48,7 @@ local function compute(tables, view)
     local value, emitted = call(tables, view, id)
     failing["row/" .. id] = not emitted or nil
     contributing[id] = emitted and (emitted[1] or value) and true or nil
-    if view.map then results[id] = value end
+    if view.map then results[id] = value or nil end
     for _, entry in ipairs(emitted or {}) do add(results, view, id, entry.parts, entry.value) end
   end
   for key, values in pairs(view.reduce and results or {}) do
@@ -63,11 +59,9 @@ local function compute(tables, view)
 end
 
 --- Returns for each view its canonical `values`, the set of its `failing` rows and groups, and the
---- set of the rows that are `contributing` to it. With `typo`, an edit of `typo.view` has failed,
---- and a row that reaches the typo has no results if it reads a "TABLE/KEY" in `typo.changed`.
-return function(rows, choice, typo)
+--- set of the rows that are `contributing` to it.
+return function(rows, choice)
   local views, expected = scripts.new("", choice).views, {}
-  if typo then views[typo.view].changed = typo.changed end
   local tables = { orders = rows.orders, customers = rows.customers }
   for _, name in ipairs(scripts.VIEWS) do
     local results, failing, contributing = compute(tables, views[name])

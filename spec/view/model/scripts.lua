@@ -1,15 +1,13 @@
 -- The scripts of the model test. A *choice* has one letter for each of the views a to d, which
--- names its function. The views e and f read those. A small letter is the same function with a typo
--- that only some rows reach. Further characters change nothing but the script's version.
+-- names its function. The views e and f read those. All views skip the rows that fail;
+-- failure_model_spec.lua is about the errors of readers.
 local canonical = require("view.fixture").canonical
 
 local scripts = {
   CHOSEN = { "a", "b", "c", "d" },
   VIEWS = { "a", "b", "c", "d", "e", "f" },
-  LETTERS = "ABCDEFGHIJKL", -- All but those that make an edit fail.
+  LETTERS = "ABCDEFGHIJKL", -- All but the typo.
   TYPO = "Z",
-  PLAIN_JOIN = "B",
-  RENAMED_JOIN = "M", -- The views e and f fail on its rows.
   FAILING_GROUPS = "K",
   JOINS = "BFIL", -- These read the customer of each order.
 }
@@ -73,20 +71,6 @@ local FUNCTIONS = {
   Z = { map = function(order) return order.cnets + 0 end },
 }
 
-FUNCTIONS.M = { with = WITH, map = function(order, view)
-  local row = FUNCTIONS.B.map(order, view)
-  return row and { renamed = row }
-end }
-
-local function known(row)
-  assert(type(row) ~= "table" or not row.renamed, "a renamed member")
-  return row
-end
-
-function scripts.reaches_typo(key) return key:byte(-1) % 3 > 0 end
-
-local function typo(key) assert(not scripts.reaches_typo(key), "a typo") end
-
 local function precede(declared, hook)
   for _, kind in ipairs { "map", "index", "sum", "collect" } do
     local f = declared[kind]
@@ -101,20 +85,22 @@ end
 function scripts.new(group, choice, on_call)
   local views = {
     e = { from = "d", collect = function(row, view)
-      local text = canonical(known(row))
+      local text = canonical(row)
       view:emit(#text % 3, text)
     end },
     f = { from = "e", with = { "a" }, map = function(row, view)
-      return { n = #row, order = known(view:get("a", "o1")), customer = view:get("a", "c1") }
+      return { n = #row, order = view:get("a", "o1"), customer = view:get("a", "c1") }
     end },
   }
   for i, name in ipairs(scripts.CHOSEN) do
     views[name] = { from = "orders" }
     local letter = choice:sub(i, i)
-    for field, value in pairs(FUNCTIONS[letter:upper()]) do views[name][field] = value end
-    if letter:find "%l" then precede(views[name], typo) end
+    for field, value in pairs(FUNCTIONS[letter]) do views[name][field] = value end
   end
-  for _, declared in pairs(on_call and views or {}) do precede(declared, on_call) end
+  for _, declared in pairs(views) do
+    declared.on_error = "skip"
+    if on_call then precede(declared, on_call) end
+  end
   return { group = group, format = "json", schema = choice, views = views }
 end
 

@@ -5,12 +5,14 @@ local cjson = require "cjson"
 local commits = require "view.model.commits"
 local disk = require "disk"
 local fixture = require "view.fixture"
+local memo_keys = require "sediment.metadata.memo_keys"
 local oracle = require "view.model.oracle"
 local scripts = require "view.model.scripts"
+local sorted_keys = require("lifecycle.script").sorted_keys
 local support = require "support"
 
 local World = { HOUR = 3600 * 1000, INPUTS = { "orders", "customers" }, USUAL_BYTES = 1024 * 1024 }
-World.ANCHOR = "anchor1" -- No random write has this key, and it reaches each typo.
+World.ANCHOR = "anchor1" -- No random write has this key.
 World.__index = World
 
 local SMALL_BYTES = 600 -- Commits of that size split each long loop, so kills reach it.
@@ -168,7 +170,8 @@ local function check_commits(self, list)
       local is_right = not last or (commit.since == last) == (list[i - 1].since ~= nil)
       assert(is_right, "consistent_since must change after an exception, and only then")
       count, last = count + 1, commit.since
-      if not commit.is_tampered then self.cuts:check(self.choice, commit.views) end
+      local is_comparable = commit.views and not commit.is_tampered
+      if is_comparable then self.cuts:check(self.choice, commit.views) end
     end
   end
   return count
@@ -220,17 +223,47 @@ local function check_child_commits(self, is_tampered)
   self:count("consistent commits", check_commits(self, list))
 end
 
---- Whether the model has a view with failures and without rows.
-function World:has_emptied_view()
-  for _, view in pairs(oracle(self.rows, self.choice)) do
-    if next(view.failing) and not next(view.values) then return true end
+--- Deletes the orders of the rows and groups in a set of failures. The key of a group that can fail
+--- is a customer.
+function World:delete_orders(failing)
+  self:with_table("orders", function(tbl)
+    for _, key in ipairs(sorted_keys(self.rows.orders)) do
+      local customer = self.rows.orders[key].text:match '"customer":"(%w+)"' or ""
+      if failing["row/" .. key] or failing["group/" .. customer] then
+        self:set(tbl, "orders", key)
+        if self.is_running then self.cuts:add(self.rows) end
+      end
+    end
+  end)
+end
+
+--- Ends the errors of readers as a user would. It deletes the rows that have failed in a rebuild,
+--- and gives a view without any result a good row.
+function World:correct_rows()
+  self:count "errors of readers"
+  for _, name in ipairs(scripts.VIEWS) do
+    local failing, is_barren = {}, false
+    self:with_table(name .. ".memo", function(notes)
+      for key in notes:range { prefix = memo_keys.RAISING } do failing[key:sub(2)] = true end
+      is_barren = notes:get(memo_keys.BARREN) == "failed"
+    end)
+    self:delete_orders(failing)
+    if is_barren then self:put_good_order(World.ANCHOR, World.ANCHOR) end
   end
-  return false
+end
+
+--- Waits for a job of this process, and corrects the rows if reads raise.
+function World:wait(job)
+  local ok, message, code = job:wait(60000)
+  if ok then return end
+  assert(code == "script", message)
+  self:correct_rows()
+  assert(job:wait(60000))
 end
 
 --- Runs the job on either Lua; child.lua describes `mode`, `fuse` and `commit_bytes`. It calls
---- `meanwhile(pid)`. Returns true if an edit has failed. Unless `may_stop`, it then accepts the
---- failure. `tampers` says that `meanwhile` writes to a view.
+--- `meanwhile(pid)`. Returns true if reads raise at its end. Unless `may_raise`, it then corrects
+--- the rows and runs again. `tampers` says that `meanwhile` writes to a view.
 function World:run(how)
   local was_tampered = self.is_tampered or how.tampers
   self.cuts:add(self.rows)
@@ -240,29 +273,21 @@ function World:run(how)
   local ok, raised = pcall(how.meanwhile or tostring, pid)
   self.is_running = false
   if how.meanwhile then disk.write(self.path .. ".stop", "") end
-  self.reported_failing = tonumber(pipe:read("*a"):match "done, failing (%d+)")
+  local output = pipe:read "*a"
+  self.reported_failing = tonumber(output:match "done, failing (%d+)")
   pipe:close()
   self.log = disk.read(self.path .. ".log")
   if not ok then error(("%s\n%s"):format(raised, self.log), 0) end
   check_child_commits(self, was_tampered)
-  if self.log:find "would empty" then
-    assert(how.mode == "earliest" and self:has_emptied_view(), self.log)
-    if how.may_stop then return true end
-    assert(not self.rows.orders[World.ANCHOR] or not self.rows.customers[World.ANCHOR], self.log)
-    self:put_good_order(World.ANCHOR, World.ANCHOR)
-    return self:run(how)
-  end
-  if self.log:find "would remove this" then
-    self:count "stops of a changed script"
-    assert(how.mode ~= "earliest", self.log)
-    if not how.may_stop then self:run { mode = "earliest" } end
-    return true
-  end
   assert(not self.log:find "stack traceback", self.log)
   assert(self.reported_failing or how.fuse or how.is_killed, self.log)
   if self.log:find "comparing" then self:count "rebuilds" end
   if not self.reported_failing then self:count "kills" end
-  return false
+  if not output:find "reads raise" then return false end
+  if how.may_raise then return true end
+  self:correct_rows()
+  assert(not self:run { may_raise = true }, "reads raise after a correction")
+  return true
 end
 
 -- ---- checking ----
