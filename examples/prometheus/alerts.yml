@@ -250,7 +250,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "The views of job {{ $labels.group }} lack rows that fail"
+          summary: "The views of job {{ $labels.group }} have rows that fail"
 
       - alert: SedimentJobLateRecords
         expr: >-

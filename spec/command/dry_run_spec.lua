@@ -108,16 +108,46 @@ describe("a dry run", function()
     expect(0, "differences are expected: expired")
   end)
 
-  it("exits with 1 for new failures and warnings, also after a failed edit", function()
-    assert(input:put("c", "{}"))
+  it("exits with 1 if any row fails, and for new warnings", function()
     build "return n + 1"
-    expect(0, "1 failed.*known.*failed/row/c")
     write "return nil"
     expect(1, "warning: .*no row")
     write "assert(n ~= 1) return n + 1"
-    expect(1, "failed/row/a")
+    expect(1, "1 failed.*failing failed/row/a")
     assert.equal(1, (select(3, commands.run())))
-    expect(1, "failed/row/a")
+    expect(1, "1 failed.*failing failed/row/a")
+    write "return n + 1"
+    expect(0, "0 changed")
+  end)
+
+  for kind, result in pairs { map = "return n + 1", sum = "view:emit(view.key, n + 1)" } do
+    it("exits with 1 for a skipped row of a " .. kind .. " only if it has results", function()
+      local function write_skipping(test)
+        commands.write(([[return { format = "json", views = { v = { from = "t", on_error = "skip",
+          %s = function(n, view) assert(%s) %s end } } }]]):format(kind, test, result))
+      end
+      assert(input:put("c", "{}"))
+      write_skipping "true"
+      support.succeeded(commands.run())
+      expect(0, "1 failed.*skipped failed/row/c")
+      write_skipping "n ~= 0"
+      expect(0, "1 failed.*skipped failed/row/c")
+      write_skipping "n ~= 1"
+      expect(1, "failing failed/row/a.*skipped failed/row/c")
+      assert.equal(1, (select(3, commands.run())))
+      expect(1, "failing failed/row/a")
+    end)
+  end
+
+  it("exits with 1 if an edit skips every emit, also once the job has run it", function()
+    local text = [[return { format = "json", views = {
+      v = { from = "t", sum = function(n, view) view:emit(view.%s, n) end } } }]]
+    commands.write(text:format "key")
+    support.succeeded(commands.run())
+    commands.write(text:format "kye")
+    expect(1, "would become empty")
+    assert.equal(1, (select(3, commands.run())))
+    expect(1, "would become empty")
   end)
 
   it("exits with 1 if an edit empties a view that its last build left empty", function()

@@ -65,7 +65,7 @@ function scenarios.views(c)
   assert(job:close())
 end
 
--- Rows that have turned bad between two scripts stop the second, as a typo would.
+-- Rows turn bad between two scripts. The job keeps going, so it sees their correction.
 function scenarios.corrected_rows(c)
   local function open(name) return assert(c.store:kv(name, { format = "json" })) end
   local function start(schema)
@@ -82,13 +82,15 @@ function scenarios.corrected_rows(c)
   assert(orders:put("a", "n/a") and rates:delete "EUR")
   job = start(2)
   equal("script", select(3, job:wait()))
+  local prices = open "prices"
+  equal(false, (pcall(prices.get, prices, "a")))
   assert(orders:put("a", 5) and rates:put("EUR", 4))
   for _ = 1, 2000 do
     if job:stats().state ~= "failed" then break end
     c.sleep(10)
   end
   assert(job:wait() and job:close())
-  equal(20, open "prices":get "a")
+  equal(20, prices:get "a")
 end
 
 function scenarios.failed_close(c)

@@ -43,8 +43,11 @@ local function cases(changelog)
 
   local function saved_state()
     local views = (store:group "counts" or {}).views
-    local row = views and assert(store:kv("counts", { format = "json" })):get "all"
-    return views and { views.ready, views.complete, row and row.count or 0 }
+    if not views then return nil end
+    local counts = assert(store:kv("counts", { format = "json" }))
+    local is_ready = counts:ready() -- Reads raise until then.
+    local row = is_ready and counts:get "all"
+    return { is_ready and views.ready, views.complete, row and row.count or 0 }
   end
 
   local function after_run()

@@ -29,6 +29,7 @@ local INIT = [[
 ]]
 
 local LIST = [[
+  if not lines:ready() then return "not ready" end
   local list = {}
   for id, line in lines:range() do
     list[#list + 1] = id .. "=" .. line.item .. "/" .. tostring(line.customer)

@@ -42,7 +42,7 @@ local function script(kind, version, try)
     if kind == "map" then return { n * rate, version } end
     for i = 1, n do try(view.emit, view, i, i == 2 and LONG or "\0", rate * version) end
   end
-  local views = { v = { from = "rows", with = { "rows" }, [kind] = f } }
+  local views = { v = { from = "rows", with = { "rows" }, on_error = "skip", [kind] = f } }
   return { group = "g", format = "json", schema = "v" .. version, views = views }
 end
 
@@ -76,7 +76,7 @@ local function history(path, kind, try)
   step(2)
   assert(store:close())
   for failure in log:gmatch "lacks [^\n]*" do assert(failure:find "a bad row", failure) end
-  assert(not log:find "the changed script", log)
+  assert(not log:find "fails on", log)
   return table.concat(lines, "\n")
 end
 

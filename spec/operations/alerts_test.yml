@@ -378,7 +378,7 @@ tests:
         eval_time: 6m
         exp_alerts:
           - exp_labels: { severity: warning, group: b }
-            exp_annotations: { summary: "The views of job b lack rows that fail" }
+            exp_annotations: { summary: "The views of job b have rows that fail" }
       - { alertname: SedimentJobFailingRows, eval_time: 11m }
 
   # Job a counts a record, and later restarts from 0. Job b has a count at its first scrape.

@@ -95,7 +95,8 @@ describe("sediment report", function()
     local function page_after(value)
       assert(rows:put("SECRET", value) and store:kv "notes.memo")
       local job = assert(store:job { group = GROUP, schema = 1, views = views })
-      assert(job:wait() and job:close())
+      assert(job:wait() or value == "SECRET")
+      assert(job:close())
       return page_of(path)
     end
     local html, topics = page_after "1", {}
@@ -107,6 +108,8 @@ describe("sediment report", function()
     assert.equal("+ + + __consumer_offsets __sediment_jobs v.memo", table.concat(topics, " "))
     html = page_after "SECRET"
     assert.matches("Needs attention.*&lt;img src=x&gt;[^\n]* has 1 failing row", html)
+    assert.matches("has a failing view, whose reads raise an error", html)
+    assert.not_matches("incomplete", html)
     assert.is_nil(html:find "SECRET" or html:find "<img")
   end)
 
