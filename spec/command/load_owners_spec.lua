@@ -152,6 +152,25 @@ describe("the owners of a table", function()
       admits "total"
     end)
 
+    it("for a view that has left its script before it had a row", function()
+      run_script((VIEWS:gsub("map = function%(%)", "sum = function()")))
+      run_script((VIEWS:gsub("  none = [^\n]*\n", "")))
+      rejects("none", "a view of the job 'totals'")
+      rejects("none.memo", "the memo of a view of the job 'totals'")
+    end)
+
+    it("for a view whose reads raise, even without its memo and its group", function()
+      run_script(VIEWS)
+      run_script((VIEWS:gsub("  total = [^\n]*\n", "")))
+      assert(store:delete_topic "total.memo")
+      rejects("total", "delete the topic")
+      run "groups totals --delete --store store"
+      rejects("total", "delete the topic")
+      admits "none"
+      assert(store:delete_topic "total")
+      admits "total"
+    end)
+
     it("for the tables and windows that it writes, until its group is deleted", function()
       run_script(TABLES)
       rejects("seen", "of the job 'counter'")

@@ -21,6 +21,8 @@ local QUEUE_STATE = "'%s' is the state of the queue of group '%s' on topic '%s';
 local OF_JOB = "'%s' is %s of the job '%s', so load that job's input instead. If the job is gone "
   .. "for good, run `sediment groups %s --delete`"
 local ROLES = { view = "a view", memo = "the memo of a view", output = "a table or an output" }
+local UNREADABLE_VIEW = "'%s' is a view whose reads raise errors, so load its input instead. If no "
+  .. "job has the view any more, delete the topic"
 local OF_RUNNING_MIRROR = "'%s' is the target of %s, which is running; load the mirror's source "
   .. "instead, or retire the mirror and pass --force"
 local OF_MIRROR = "'%s' is the target of %s, so load the mirror's source instead. If the mirror is "
@@ -44,6 +46,14 @@ local function reject_queue_state(store, name)
       errors.fail("policy", QUEUE_STATE, name, queue.group, queue.topic)
     end
   end
+end
+
+--- A view keeps its status when its job is gone, and nobody could read the loaded rows.
+---@param store sediment.store
+---@param name string
+local function reject_unreadable_view(store, name)
+  local status = job_owner.view_status(store, name)
+  if status ~= "none" and status ~= "ready" then errors.fail("policy", UNREADABLE_VIEW, name) end
 end
 
 ---@param store sediment.store
@@ -98,6 +108,7 @@ function owners.check(store, name, given)
   local groups = read_groups(store)
   local group, role = job_owner.find(store, groups, name)
   if group then errors.fail("policy", OF_JOB, name, ROLES[role], group, group) end
+  reject_unreadable_view(store, name)
   reject_mirrored(mirror_owners.list(store, groups, name), name, given)
 end
 
