@@ -67,6 +67,8 @@ end
 --- Returns the error that every read of the view raises.
 ---@param view sediment.view
 ---@return string?
-function barren.error_of(view) return view.barren == "failed" and FAILED:format(view.name) or nil end
+function barren.error_of(view)
+  return view.barren == "failed" and FAILED:format(view.name) or nil
+end
 
 return barren
