@@ -30,10 +30,11 @@ describe("a first build", function()
     local writable = assert(store:kv "v")
     function Output.transact(...)
       transact(...)
-      assert(core.map_is_current(writable.map) and writable.map:is_ordered())
-      local reader = assert(other:kv "v")
-      assert.same({ "shared", store:topic "v":latest() }, { reader:stats().origin, reader:count() })
-      counts[#counts + 1] = reader:count() % ROWS > 0 or nil
+      local reader, count = assert(other:kv "v"), writable.map:count()
+      assert(writable.map:is_ordered())
+      assert.same({ "shared", store:topic "v":latest() }, { reader:stats().origin, count })
+      counts[#counts + 1] = count % ROWS > 0 or nil
+      if count < ROWS then fixture.raises("has not been built", reader.count, reader) end
       reader:close()
     end
     fixture.build({ v = { from = "rows", index = by_parity } }, 1)
@@ -119,7 +120,8 @@ describe("a first build", function()
     local job = assert(store:job(fixture.script({ v = { from = "rows", map = copy } }, 1)))
     function Output.transact(...)
       transact(...)
-      assert(not (store:group "g".views.ready and store:kv "v":get "k0001"))
+      assert(not (store:group "g".views.ready and fixture.consumed("v").k0001))
+      assert(not (fixture.is_ready "v" and fixture.get("v", "k0001")))
     end
     assert(job:wait() and job:close())
   end)

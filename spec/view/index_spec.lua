@@ -70,13 +70,12 @@ describe("an index", function()
       assert(users:put("w/" .. id, i) and owners:put(i, '{"id":' .. id .. "}"))
       expected[i] = ('[%s,"%d"]=%d'):format(id, i, i)
     end
+    local function join(owner, view) return view:get("users", "w/" .. owner.id) or 0 end
     local stats = fixture.build {
       by_id = { from = "owners", with = { "users" }, index = function(owner, view)
         view:emit(owner.id, view:get("users", "w/", owner.id) or 0)
       end },
-      joined = { from = "owners", with = { "users" }, map = function(owner, view)
-        return view:get("users", "w/" .. owner.id) or 0
-      end },
+      joined = { from = "owners", with = { "users" }, on_error = "skip", map = join },
     }
     local found, count = {}, 0
     for key, n in assert(store:kv("by_id", TUPLES)):range() do

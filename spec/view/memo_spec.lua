@@ -12,7 +12,7 @@ describe("a memo", function()
   local HUGE = ("9"):rep(20)
   local CORRUPTIONS = {
     ra = { "x", "1 2 x", "1 -1 x", "z 1 x", "1 1 x1", HUGE .. " 1 x", "1 " .. HUGE .. " x" },
-    gx = { "", "1 0", "-1 0 1", HUGE .. " 0 1", "1 " .. HUGE .. " 1", "1 0 " .. HUGE },
+    gx = { "", "1 0", "-1 0 1", HUGE .. " 0 1", "1 " .. HUGE .. " 1", "1 0 " .. HUGE .. HUGE },
   }
   for key, texts in pairs(CORRUPTIONS) do
     it("reports corrupt " .. (key == "ra" and "facts" or "totals"), function()

@@ -163,7 +163,9 @@ describe("a module of a script", function()
       commands.write(module:format(call), "rules.lua")
       write(PLAIN, "rules(row) + 0")
       assert(store:kv("t"):put("bad", "cycle") and store:kv("t"):put("worse", "cycle"))
-      assert.equal("1", (run()))
+      local job = assert(store:job(directory .. "/s.lua"))
+      logged(function() assert(select(3, job:wait()) == "script" and job:close()) end)
+      assert.equal("1", store:kv("v"):get "a")
       for _, key in ipairs { "bad", "worse" } do
         local failure = assert(store:kv("v.memo"):get("failed/row/" .. key))
         -- LuaJIT does not always leave room on the stack for an error handler.

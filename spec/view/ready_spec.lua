@@ -1,4 +1,4 @@
--- table:ready(): whether a view has been built once from loaded inputs.
+-- table:ready(): whether a view is built from loaded inputs, and some read of it succeeds.
 local Output = require "sediment.job.output"
 local fixture = require "view.fixture"
 local mirrored = require "mirrored"
@@ -7,16 +7,9 @@ local size_limits = require "sediment.job.output.size_limits"
 local support = require "support"
 
 local put, transact, COMMIT_BYTES = fixture.put, Output.transact, size_limits.TABLE_JOB
+local is_ready = fixture.is_ready
 
 local store
-
--- A new handle remembers nothing, like one in a new worker.
-local function is_ready(name)
-  local tbl = assert(store:kv(name))
-  local answer = tbl:ready()
-  assert(tbl:close())
-  return answer
-end
 
 local function add(n, view) view:emit("all", n) end
 local function same(n) return n end
@@ -24,6 +17,7 @@ local function typo() error "a typo" end
 
 local function sum(f) return { from = "scores", sum = f } end
 local function map(f, from) return { from = from or "scores", map = f } end
+local function lax_map(f) return { from = "scores", on_error = "skip", map = f } end
 
 local function run(views, schema, options)
   return fixture.drain(fixture.script(views, schema), options)
@@ -108,13 +102,13 @@ describe("table:ready", function()
     assert.error_matches(function() total:ready() end, "use after close: the table is closed")
   end)
 
-  it("makes no system call after the first true answer", function()
+  it("makes no system call for a healthy view", function()
     if scripts.shell "strace true 2> /dev/null && echo works" ~= "works\n" then
       return pending "needs strace"
     end
     run { total = sum(add) }
     local program = ([[
-      local total = require("sediment").open(%q, { readonly = true }):kv "total"
+      local total = require("sediment").open(%q, { background = false }):kv "total"
       assert(total:ready())
       io.stderr:write "begin"
       for _ = 1, 50 do assert(total:ready()) end
@@ -139,34 +133,72 @@ describe("table:ready", function()
   it("is true for an empty input, and if the function leaves all good rows out", function()
     put("nothing", {})
     local function picky(n) assert(n ~= 2) end
-    run { empty = map(same, "nothing"), filtered = map(picky), of_empty = map(same, "empty") }
+    run { empty = map(same, "nothing"), filtered = lax_map(picky), of_empty = map(same, "empty") }
     for _, name in ipairs { "empty", "filtered", "of_empty" } do assert(is_ready(name), name) end
   end)
 
-  it("stays true during edits, failed edits, repairs and in a new group", function()
+  it("stays true during edits, repairs and in a new group", function()
     local function picky(n) assert(n ~= 2) end
     run({ total = sum(add), empty = map(picky) }, 1)
     stays_ready("empty", { total = sum(add), empty = map(picky) }, 2)
     stays_ready("total", { total = sum(add) }, 3, { from = "earliest" })
-    stays_ready("total", { total = sum(typo) }, 4)
-    put("scores", { ana = 7, bo = 8, cy = 9 })
-    stays_ready("total", { total = sum(typo) }, 4)
-    assert.same({}, fixture.rows "total")
     assert(store:delete_group "g")
     assert.is_true(is_ready "total")
     after_commits(function() assert.is_true(is_ready "total") end,
       fixture.drain, fixture.script({ total = sum(add) }, 5, "renamed"))
   end)
 
-  it("is true for an added view beside a failed edit", function()
+  it("is false after a typo in a sum, until its correction has visited all rows", function()
+    put_many(500)
+    local function by_score(n, view) view:emit(n, 1) end
+    run({ total = sum(add) }, 1)
+    local total = assert(store:kv "total")
+    assert.is_true(total:ready())
+    run({ total = sum(typo) }, 2)
+    assert.is_false(total:ready())
+    becomes_ready("total", 500, { total = sum(by_score) }, 3)
+    assert.is_true(total:ready())
+  end)
+
+  it("is false in an open handle while every read raises", function()
+    run({ total = sum(add), copy = map(same) }, 1)
+    local total, copy = assert(store:kv "total"), assert(store:kv "copy")
+    assert.same({ true, true }, { total:ready(), copy:ready() })
+    run({ total = sum(typo), copy = map(typo) }, 2)
+    assert.same({ false, true }, { total:ready(), copy:ready() })
+    run({ total = sum(add) }, 3)
+    assert.same({ true, false }, { total:ready(), copy:ready() })
+    fixture.raises("view copy .* no longer in its script", copy.get, copy, "ana")
+    run({ total = sum(add), copy = map(same) }, 1)
+    assert.same({ true, "1" }, { copy:ready(), (copy:get "ana") })
+  end)
+
+  it("is true for an added view beside one that fails", function()
     run({ total = sum(add) }, 1)
     becomes_ready("copy", 3, { total = sum(typo), copy = map(same) }, 2)
   end)
 
-  it("is false again for a new handle once the view's topic was deleted", function()
+  it("is false again from the deletion of the view's topics until it is built", function()
     put_many(500)
     run({ copy = map(same) }, 1)
-    assert(store:delete_topic "copy")
+    local copy = assert(store:kv "copy")
+    assert(copy:ready() and store:delete_topic "copy" and store:delete_topic "copy.memo")
+    assert.is_false(copy:ready())
+    local unready_commits = 0
+    after_commits(function()
+      if copy:ready() then return assert.equal(503, copy:count()) end
+      unready_commits = unready_commits + 1
+      fixture.raises("view copy has not been built", copy.get, copy, "ana")
+    end, run, { copy = map(same) }, 1)
+    assert(unready_commits > 1 and copy:ready())
+  end)
+
+  it("is false again once only the view's topic was deleted", function()
+    put_many(500)
+    run({ copy = map(same) }, 1)
+    local copy = assert(store:kv "copy")
+    assert(copy:ready() and store:delete_topic "copy")
+    assert.is_false(copy:ready())
     becomes_ready("copy", 503, { copy = map(same) }, 1)
   end)
 
@@ -178,21 +210,25 @@ describe("table:ready", function()
   end)
 
   describe("after a first build that failed on every row", function()
-    it("is false, also for the views that read that view", function()
+    local function by_score(n, view) view:emit(n, n) end
+    local function index(f) return { from = "scores", index = f } end
+
+    it("is false unless the view is a map, or a map of one", function()
       local function join(n, view) return view:get("broken", "ana") or n end
       run {
-        broken = map(typo), copy = map(same, "broken"), good = map(same),
+        broken = map(typo), copy = map(same, "broken"), good = map(same), total = sum(typo),
         joined = { from = "scores", with = { "broken" }, map = join },
         groups = { from = "scores", collect = add, reduce = typo },
       }
-      for _, name in ipairs { "broken", "copy", "joined", "groups" } do
+      for _, name in ipairs { "total", "joined", "groups" } do
         assert.is_false(is_ready(name), name)
       end
-      assert.is_true(is_ready "good" and store:group("g").views.ready)
+      for _, name in ipairs { "broken", "copy", "good" } do assert.is_true(is_ready(name), name) end
+      fixture.raises("row 'ana'.*a typo", fixture.get, "copy", "ana")
     end)
 
     it("stays false while new rows fail too", function()
-      local job = assert(store:job(fixture.script { broken = map(typo) }))
+      local job = assert(store:job(fixture.script { broken = sum(typo) }))
       local n = 0
       local function write_and_check()
         n = n + 1
@@ -203,18 +239,17 @@ describe("table:ready", function()
       assert(job:close())
     end)
 
-    it("is true once a row succeeds, even without a result", function()
+    it("is true only once no row and no group fails", function()
       local function picky(n) assert(n > 10) end
       local function reduce(list) assert(list[1] > 10) end
-      local function by_score(n, view) view:emit(n, n) end
       local views = {
-        rows = map(picky), groups = { from = "scores", collect = by_score, reduce = reduce },
+        rows = sum(picky), groups = { from = "scores", collect = by_score, reduce = reduce },
       }
       run(views, 1)
-      put("scores", { ana = false })
+      put("scores", { ana = false, bo = 11 })
       run(views, 1)
       assert.same({ false, false }, { is_ready "rows", is_ready "groups" })
-      put("scores", { di = 11 })
+      put("scores", { cy = 12 })
       run(views, 1)
       assert.same({ true, true }, { is_ready "rows", is_ready "groups" })
     end)
@@ -223,9 +258,9 @@ describe("table:ready", function()
       it("waits in the " .. name .. " view until a restart has retried all rows", function()
         put_many(500)
         local f = typo
-        local views = { first = map(function(n) return f(n) end), second = map(same, "first") }
+        local views = { first = index(function(...) f(...) end), second = map(same, "first") }
         run(views, 1)
-        f = same
+        f = by_score
         put("scores", { di = 4 })
         becomes_ready(name, 504, views, 1)
       end)
@@ -233,18 +268,18 @@ describe("table:ready", function()
 
     it("waits for a correction that a second edit interrupts", function()
       put_many(500)
-      run({ copy = map(typo) }, 1)
+      run({ copy = index(typo) }, 1)
       local function interrupt()
-        if store:kv("copy"):count() > 0 then error("interrupted", 0) end
+        if store:topic "copy":latest() > 0 then error("interrupted", 0) end
       end
-      after_commits(interrupt, run, { copy = map(same) }, 2)
-      becomes_ready("copy", 503, { copy = map(same) }, 3)
+      after_commits(interrupt, run, { copy = index(by_score) }, 2)
+      becomes_ready("copy", 503, { copy = index(by_score) }, 3)
     end)
   end)
 
   it("waits for the view of another script", function()
     local second = fixture.script({ second = map(same, "first") }, 1, "h")
-    run({ first = map(typo) }, 1)
+    run({ first = sum(typo) }, 1)
     fixture.drain(second)
     run({ first = map(same) }, 2)
     assert.is_false(is_ready "second")
@@ -280,11 +315,11 @@ describe("table:ready", function()
     it("is false if all rows of that pass fail", function()
       put("scores", { ana = false, bo = false, cy = false })
       mirrored.report(store, "scores", false)
-      run({ copy = map(typo) }, 1)
+      run({ total = sum(typo) }, 1)
       put("scores", { ana = 1 })
       mirrored.report(store, "scores", true)
-      run({ copy = map(typo) }, 1)
-      assert.is_false(is_ready "copy")
+      run({ total = sum(typo) }, 1)
+      assert.is_false(is_ready "total")
     end)
 
     it("stays true while a later mirror loads", function()

@@ -43,15 +43,15 @@ describe("a build", function()
     end
   end)
 
-  it("fails the command if all rows fail", function()
+  it("counts the rows that fail", function()
     fixture.write_script 'v = { from = "rows", sum = function(_, view) view:emit(1, "1,5") end }'
     local _, log, status = fixture.sediment("run", "views.lua")
-    assert.matches("decimal%-mark.*3 rows read, 3 failed.*all rows of view v", log)
+    assert.matches("decimal%-mark.*3 rows read, 3 failed.*view v fails on row 'a'", log)
     assert.equal(1, status)
   end)
 
-  it("does not fail the command if a view is rightly empty beside a bad row", function()
-    fixture.write_script [[v = { from = "rows", reduce = function() end,
+  it("does not fail the command if a view is rightly empty beside a skipped row", function()
+    fixture.write_script [[v = { from = "rows", on_error = "skip", reduce = function() end,
       collect = function(r, view) view:emit(r.g:upper(), 1) end }]]
     assert.equal(0, (select(3, fixture.sediment("run", "views.lua"))))
   end)
@@ -65,7 +65,7 @@ describe("a build", function()
 
   it("shows the tuple of a failing row", function()
     assert(fixture.store:kv("pairs", { key_format = "tuple" }):put({ "x", 7 }, "5"))
-    fixture.build({ v = { from = "pairs", map = error } }, 1)
+    fixture.build_failing('%["x",7%]', { v = { from = "pairs", map = error } }, 1)
     assert.matches('["x",7]', fixture.take_log(), 1, true)
   end)
 
@@ -87,7 +87,8 @@ describe("a build", function()
   it("counts the groups that fail", function()
     fixture.write_script [[v = { from = "rows", reduce = error,
       collect = function(_, view) view:emit(1, 1) end }]]
-    assert.matches("1 failed.*is empty", (select(2, fixture.sediment("run", "views.lua"))))
+    local _, log = fixture.sediment("run", "views.lua")
+    assert.matches("1 failed.*fails on group '1'", log)
   end)
 
   it("gets no second row from a put without a warning", function()

@@ -17,7 +17,8 @@ describe("a number that a view's function passes as text", function()
       local teams = assert(store:kv("teams", { key_format = "tuple" }))
       local function size(row, view) return { size = look_up(view, row.team) } end
       local function build()
-        fixture.build({ v = { from = "players", with = { "teams" }, map = size } }, "1")
+        local view = { from = "players", with = { "teams" }, on_error = "skip", map = size }
+        fixture.build({ v = view }, "1")
         return fixture.failures "v"
       end
       put("players", { ana = { team = "7" }, bo = { team = 7 }, cy = { team = "8" } })
