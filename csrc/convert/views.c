@@ -77,7 +77,7 @@ typedef enum evidence {
   NO_VIEW,
   WAS_NOT_BUILT,
   IS_EMPTY_IN_FAILING_JOB,
-  IS_BEING_REBUILT,
+  IS_BUILDING,
   WAS_BUILT,
   SAVED_AS_UNREADY,
   SAVED_AS_READY,
@@ -101,14 +101,12 @@ static evidence of_whole_script(const char *record, const candidate *c) {
   bool has_view =
       sdm_job_lists(record, "declared", c->memo) && sdm_job_lists(record, "ids", c->name_and_id);
   if (!has_view) return NO_VIEW;
-  bool is_building = sdm_job_word(record, "building") != NULL;
-  bool is_first_build = is_building && !sdm_job_word(record, "ready");
-  if (is_first_build || sdm_job_word(record, "loading")) return WAS_NOT_BUILT;
+  if (sdm_job_word(record, "loading")) return WAS_NOT_BUILT;
 
   const char *failing = sdm_job_word(record, "failing");
   bool has_had_rows = sdm_job_lists(record, "outputs", c->name);
   if (!has_had_rows && failing && *failing != '0') return IS_EMPTY_IN_FAILING_JOB;
-  return is_building ? IS_BEING_REBUILT : WAS_BUILT;
+  return sdm_job_word(record, "building") ? IS_BUILDING : WAS_BUILT;
 }
 
 static evidence of_key(const saved_key *k, const candidate *c) {
@@ -148,8 +146,8 @@ static evidence best_evidence(const sdm_buf *saved, const candidate *c) {
 }
 
 /* Returns the status, or a failure. The memo decides where the record describes only the script.
-** A view is not built if the edit that is being built has added it, or if it is empty because its
-** rows have failed, or those of its input. */
+** A view is not built if no build has completed it, or if it is empty because its rows have failed,
+** or those of its input. */
 static int status_of(sdm_store *s, const sdm_buf *saved, const sdm_topic_entry *e, int64_t now,
                      int depth) {
   candidate c;
@@ -162,7 +160,7 @@ static int status_of(sdm_store *s, const sdm_buf *saved, const sdm_topic_entry *
   int rc = sdm_visit_records(s, c.memo, now, note_fact, &memo);
   if (rc < 0) return sdm_is_lasting_failure(rc) ? SDM_VIEW_NONE : rc;
   if (!memo.is_complete) return SDM_VIEW_NEW;
-  if (best == IS_BEING_REBUILT) return SDM_VIEW_READY;
+  if (best == IS_BUILDING) return SDM_VIEW_READY;
   if (memo.has_failure) return SDM_VIEW_NEW;
 
   sdm_topic_entry input;

@@ -48,8 +48,9 @@ for ending in closed killed; do
 done
 generate "journal-$version" write_journal killed
 for name in tiered windows queue expiries holds reminders edited views modules amounts summary \
-    mirrored backups statuses; do
+    mirrored backups; do
     generate "$name-$version" "write_$name" closed
 done
 generate "gap-$version" write_crash_gap closed
 generate "bookkeeping-$version" write_amounts closed
+[ "$version" -le 5 ] || generate "statuses-$version" write_view_statuses closed

@@ -1,11 +1,38 @@
--- table:ready() after the conversion of stores whose releases did not save it.
+-- Which views the conversion finds ready: in a stored fixture, and in stores that did not save it.
 local disk = require "disk"
+local logged = require "logged"
 local mirrored = require "mirrored"
 local releases = require "releases"
 local scripts = require "scripts"
 local support = require "support"
 
+local EXTRACT = "tar --warning=no-timestamp -xzSf spec/compat/data/%s -C '%s'"
+
 local function is_ready(store, name) return assert(store:kv(name)):ready() end
+
+-- The memos of these views do not show whether they are ready. `total` was built, and two failed
+-- edits have left it empty. `copy` has failed on every row, and a restart has retried only some.
+for _, archive in ipairs(disk.fixtures "ready") do
+  describe("the views in " .. archive, function()
+    after_each(support.cleanup)
+
+    it("are ready as their jobs have saved it, whatever rows they have", function()
+      local directory = support.foreign()
+      assert.equal(0, disk.run(EXTRACT:format(archive, directory)))
+      local store = support.open(directory .. "store")
+      local total, copy = assert(store:kv "total"), assert(store:kv "copy")
+      assert.same({ true, 0 }, { total:ready(), (total:count()) })
+      assert.is_false(copy:ready())
+      assert.matches("has not been built", tostring(select(2, pcall(copy.count, copy))))
+      logged(function()
+        local views = { copy = { from = "names", map = tostring } }
+        local job = assert(store:job { group = "copies", schema = 1, views = views })
+        assert(job:wait() and job:close())
+      end)
+      assert.same({ true, 300 }, { copy:ready(), (copy:count()) })
+    end)
+  end)
+end
 
 local SCRIPT = [[return { group = "g", views = {
   total = { from = "scores", sum = function(n, view) %s end },
@@ -82,7 +109,7 @@ local function cases(release)
 
   it("is false after its first build has failed on every row", function()
     run(old, TYPO)
-    assert.same({ false, false, false }, answers())
+    assert.same({ false, false, true }, answers())
     run(scripts.root, TYPO)
     assert.same({ false, false, true }, answers())
   end)

@@ -11,6 +11,7 @@ local ERRORS = {
   new = "has not been built",
   removed = "no longer in its script",
   stopped = "an input of its job does not exist",
+  unsaved = "could not save the cause",
 }
 
 local directory

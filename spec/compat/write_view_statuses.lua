@@ -2,6 +2,7 @@
 -- view_statuses_spec.lua. Each view has a job of its name.
 --     lua write_view_statuses.lua DIRECTORY
 local Output = require "sediment.job.output"
+local core = require "sediment.core"
 
 local SCRIPT = 'return { group = "%s", format = "json", views = { %s = { from = "%s", %s } } }'
 local MAP = "map = function(sale) return sale.%s + 0 end"
@@ -36,7 +37,7 @@ local function run_until(prefix, name, ...)
   Output.transact = transact
 end
 
-for _, name in ipairs { "sales", "mixed" } do
+for _, name in ipairs { "sales", "mixed", "late" } do
   local sales = assert(store:kv(name, { format = "json" }))
   assert(sales:put("a", { shop = "x", price = 5 }) and sales:put("b", { shop = "x", price = 12.5 }))
   if name == "mixed" then assert(sales:put("bad", { shop = "x" })) end
@@ -54,4 +55,13 @@ run("barren", "sales", SUM:format("shpo", "sale.price"))
 run("stopped", "slaes", TOTAL)
 run("removed", "sales", TOTAL, "renamed")
 run_until("S", "suspect", "sales", SUM:format("shop", "sale.pirce + 0"))
+
+run("unsaved", "late", TOTAL)
+assert(store:kv "late":put("bad", '{"shop":"x"}'))
+function Output.transact(...)
+  local is_about_to_save_error = core.view_status(store:topic "unsaved") == "failing"
+  if is_about_to_save_error then error("interrupted", 0) end
+  transact(...)
+end
+run("unsaved", "late", TOTAL)
 assert(store:close())
