@@ -1,9 +1,11 @@
 -- Fills the empty file system at DIRECTORY under a job with views, and frees it: before and in the
--- first build, while the job follows, in a scan, and in the middle of a rebuild.
+-- first build, while the job follows, in a scan, in the middle of a rebuild, and when the failure
+-- of a row begins and ends.
 --     views.lua DIRECTORY
 local disk = require "disk"
 local sediment = require "sediment"
 local shop = require "shop"
+local size_limits = require "sediment.job.output.size_limits"
 
 local root = arg[1]
 local BIG, OTHERS, STEP_MS, PATIENCE_MS = 900, 100, 25, 60000
@@ -45,10 +47,14 @@ local function await_failure()
   assert(message:lower():find "space" and log:find(message, 1, true), message)
 end
 
-local function free()
+local function make_room()
   full_at, log = math.huge, ""
   assert(os.remove(root .. "/filler"))
   disk.run(("sync -f '%s'"):format(root))
+end
+
+local function free()
+  make_room()
   assert(job:wait(PATIENCE_MS))
   assert(job:stats().state == "running", job:stats().state)
 end
@@ -100,7 +106,8 @@ free_and_check()
 local ROWS = 3000
 local numbers = assert(store:kv "numbers")
 for n = 1, ROWS do assert(numbers:put(n, tostring(n))) end
-require("sediment.job.output.size_limits").TABLE_JOB = 50000
+local TABLE_JOB = size_limits.TABLE_JOB
+size_limits.TABLE_JOB = 50000
 for _, case in ipairs {
   { name = "early", row = 1, room = "600K", bytes = 800, emits = 1 },
   { name = "late", row = ROWS, room = "0", bytes = 1, emits = 40 },
@@ -127,6 +134,66 @@ for _, case in ipairs {
   for _ in assert(store:kv(name .. ".memo")):range { prefix = "r" } do count = count + 1 end
   assert(count == 2 * ROWS and job:stats().failing_rows == 0, "the index or its memo lacks rows")
 end
+
+local amounts, padding_count = assert(store:kv "amounts"), 0
+
+-- Each change gets a result that outgrows the space that is allocated ahead.
+local function pad()
+  padding_count = padding_count + 1
+  return ("x"):rep(300000) .. padding_count
+end
+
+local function set_amount_and_fill(text)
+  assert(amounts:put("b", text))
+  fill()
+  await_failure()
+end
+
+-- Returns the sum, or the message that its read raises.
+local function read_total()
+  local total = assert(store:kv("total", { format = "json" }))
+  local is_read, result = pcall(total.get, total, "all")
+  assert(total:close())
+  return is_read and result.sum or result.message
+end
+
+local function expect_error(pattern)
+  local result = read_total()
+  assert(tostring(result):find(pattern), "the total is read as " .. result)
+end
+
+assert(job:close())
+size_limits.TABLE_JOB = TABLE_JOB
+assert(amounts:put("a", "1") and amounts:put("b", "2"))
+job = assert(store:job { group = "amounts", format = "json", schema = 1, views = {
+  total = { from = "amounts", sum = function(n, view) view:emit("all", n + 0) end },
+  padding = { from = "amounts", map = pad },
+} })
+assert(job:wait())
+
+set_amount_and_fill "3"
+assert(read_total() == 3, "a healthy view is unreadable on a full disk")
+free()
+assert(read_total() == 4)
+
+set_amount_and_fill "{}"
+expect_error "^view total fails"
+make_room()
+assert(select(3, job:wait(PATIENCE_MS)) == "script")
+expect_error "^view total fails on row 'b'"
+
+set_amount_and_fill "4"
+expect_error "^view total fails"
+free()
+assert(read_total() == 5, "a corrected view is unreadable")
+
+-- This row is corrected before the job can save its failure.
+set_amount_and_fill "{}"
+expect_error "^view total fails"
+make_room()
+assert(amounts:put("b", "5"))
+assert(job:wait(PATIENCE_MS))
+assert(read_total() == 6, "a corrected view is unreadable")
 
 assert(job:close() and #store:verify().problems == 0 and store:close())
 print "the views are right"

@@ -21,7 +21,7 @@ local function with_views(seed)
   return steps
 end
 
-local FAILED_EDITS = [[
+local FAILURES = [[
   create
   put key=k2 process=2
   put key=k3
@@ -33,6 +33,8 @@ local FAILED_EDITS = [[
   delete key=k3
   views edit=early_typo
   views edit=typo
+  views edit=bad_row key=k4 stays_open=true reader=2
+  views edit=bad_row command=true
   views process=2 edit=kind
   heal]]
 
@@ -64,8 +66,9 @@ describe("views among the other operations", function()
     assert.equal(4, run(0, steps)["views compared"])
   end)
 
-  it("stay ready through failed edits, and lose their deleted rows", function()
-    local steps = script.parse(FAILED_EDITS)
-    assert.equal(4, run(0, steps)["failed edits of views"])
+  it("raise for typos and bad rows until those are undone, and lose deleted rows", function()
+    local steps = script.parse(FAILURES)
+    local events = run(0, steps)
+    assert.same({ 4, 2 }, { events["typos in views"], events["failing rows of views"] })
   end)
 end)

@@ -10,16 +10,18 @@ local steps, remote = {}, {}
 
 local FILE, VIEWS = "views.lua", { "view_joined", "view_grouped", "view_all" }
 local MODULE = "view_suffix"
+local BAD_KEYS = "view_bad_keys" -- A table of the keys on which view_joined fails.
 local KINDS = { "sum", "collect", "index" }
 local EDITS = {
   "none", "none", "none", "suffix", "kind", "group", "earliest", "typo", "lost_view", "outside_put",
-  "early_typo", "early_typo",
+  "early_typo", "bad_row",
 }
 
 local SCRIPT = [[
 local decode = require("lifecycle.model").decode
 return { group = "views$group", views = {
-  view_joined = { from = "$from", with = { "$with" }, map = function(text, view)
+  view_joined = { from = "$from", with = { "$with", "view_bad_keys" }, map = function(text, view)
+    assert(not view:get("view_bad_keys", view.key), "a bad row")
     return $decode(text) .. "+" .. (decode(view:get("$with", "k1")) or "") .. "+" .. $ending
   end },
   view_grouped = { from = "$from", $kind = function(text, view)
@@ -64,7 +66,8 @@ function remote.run_views(worker, request)
     or open_views(worker, request.from)
   worker.views_job, worker.views_store = job, worker.store()
   local done, message, code = job:wait()
-  if not (done and request.stays_open) then remote.close_views(worker) end
+  local keeps_going = done or request.fails
+  if not (keeps_going and request.stays_open) then remote.close_views(worker) end
   worker.must(done, message, code)
   if request.pads_memo then pad_memo(worker) end
   return job:stats()
@@ -77,6 +80,32 @@ function remote.disturb_view(worker, request)
   worker.must(view:put(request.key, "0"))
   worker.must(view:delete "all")
   worker.must(view:close())
+end
+
+--- Makes `request.key` the only bad key, if there is one.
+function remote.set_bad_key(worker, request)
+  local bad_keys = worker.must(worker.store():kv(BAD_KEYS))
+  for key in bad_keys:range() do worker.must(bad_keys:delete(key)) end
+  if request.key then worker.must(bad_keys:put(request.key, "1")) end
+  worker.must(bad_keys:close())
+end
+
+--- Returns the errors of some reads, and the keys that a consumer of view_joined ends up with.
+function remote.read_failing_views(worker, request)
+  local function error_of(name, method, key)
+    local view = worker.must(worker.store():kv(name))
+    local is_read, raised = pcall(view[method], view, key)
+    worker.must(view:close())
+    return not is_read and raised.message or nil
+  end
+  local found = { rows = {}, consumed = {} }
+  for _, key in ipairs(request.keys) do found.rows[key] = error_of("view_joined", "get", key) end
+  found.count, found.all = error_of("view_joined", "count"), error_of("view_all", "get", "all")
+  found.grouped = error_of("view_grouped", "count")
+  for _, key, value in worker.must(worker.store():topic "view_joined"):records() do
+    found.consumed[key] = value and true
+  end
+  return found
 end
 
 function remote.read_views(worker)
@@ -155,24 +184,45 @@ local function check(world, script, process)
   end
 end
 
-local function check_ready(world, reader)
+-- A map with failing rows is ready, unlike the views that collect its rows.
+local function check_ready(world, reader, failing_count)
   local unready = world:call(reader, "unready_views")
-  if unready ~= "" then fault("views that were built are not ready: %s", unready) end
+  if unready ~= (failing_count > 0 and "view_all" or "") then
+    fault("with %d failing rows, these views are not ready: %s", failing_count, unready)
+  end
   world:count("events", "ready views")
 end
 
--- Views stay ready once they have been built.
-local function check_status(world, step, script, is_complete)
+local function check_status(world, step, script, failing_count)
   local reader = step.reader or 1
   local status = world:call(reader, "views_status", { group = "views" .. script.group })
-  local is_right = status.ready and status.complete == is_complete
-    and status.has_failed ~= is_complete
-  if not is_right or status.consistent_since and not is_complete then
-    local what = is_complete and "complete views" or "the views of a failed edit"
-    fault(what .. " are reported as %s", model.describe(status))
+  local reports_failures = status.failing_rows == failing_count
+    and status.has_failed == (failing_count > 0)
+  if not (status.ready and status.complete and reports_failures) then
+    fault("views with %d failing rows are reported as %s", failing_count, model.describe(status))
   end
   if status.consistent_since then world:count("events", "consistent views") end
-  check_ready(world, reader)
+  check_ready(world, reader, failing_count)
+end
+
+-- `failing` is the set of the rows that fail. Returns the set of the keys that consumers have.
+local function check_errors(world, step, script, failing)
+  local values = model.values(world.stored.topics[script.from])
+  local found = world:call(step.reader or 1, "read_failing_views", { keys = sorted_keys(values) })
+  for key in pairs(values) do
+    local message = found.rows[key]
+    if failing[key] and not message then fault("the failing row %s can be read", key) end
+    if message and not failing[key] then fault("the row %s raises: %s", key, message) end
+    if message and not message:find(key, 1, true) then fault("no row is named: %s", message) end
+  end
+  for key in pairs(found.consumed) do
+    if not values[key] then fault("a failing view has kept the deleted row %s", key) end
+  end
+  if not (found.count and found.all) or found.grouped then
+    fault("the wrong views raise: %s", model.describe(found))
+  end
+  check_status(world, step, script, #sorted_keys(failing))
+  return found.consumed
 end
 
 -- ---- running the job ----
@@ -212,36 +262,46 @@ local function run(world, step, script, from, crash)
   return stats
 end
 
--- Returns whether the edit has failed.
-local function run_typo(world, step, script)
-  local typo = model.copy(script)
-  typo.decode = "decdoe"
-  prepare(world, step, typo)
-  local _, code = world:call(step.process, "run_views", {}, { script = true })
-  if not code then return false end
-  check_status(world, step, script, false)
-  world:count("events", "failed edits of views")
+local function run_failing(world, step, script)
+  prepare(world, step, script)
+  local request = { stays_open = step.stays_open, fails = true }
+  local _, code = world:call(step.process, "run_views", request, { script = true })
+  if not code then fault "the job has not reported a failing row" end
+end
+
+local function run_and_check(world, step, script, from, crash)
+  if not run(world, step, script, from, crash) then return false end
+  check(world, script, step.reader or 1)
+  check_status(world, step, script, 0)
   return true
 end
 
-local function expect_failure(world, step, script)
-  if not run_typo(world, step, script) then fault "a script with a typo has replaced the views" end
-  check(world, script, step.reader or 1)
+-- Every row fails. Returns the set of the keys that consumers have.
+local function run_typo(world, step, script, values)
+  local typo = model.copy(script)
+  typo.decode = "decdoe"
+  run_failing(world, step, typo)
+  world:count("events", "typos in views")
+  return check_errors(world, step, script, values)
 end
 
--- The edit comes before the job has read what other steps have done. It can compute no row, but
--- must remove the deleted ones, also from the view of the view.
-local function fail_with_backlog(world, step, script, topic)
-  if can_lose_rows(world, step, script) then return end
-  run_typo(world, step, script)
-  local found, values, all = world:call(step.process, "read_views"), model.values(topic), {}
-  for i, key in ipairs(sorted_keys(found.view_joined)) do
-    if not values[key] then fault("a failed edit has kept the deleted row %s", key) end
-    all[i] = key .. found.view_joined[key]:sub(2, -2)
+local function make_and_undo_typo(world, step, script, values)
+  local consumed = run_typo(world, step, script, values)
+  for key in pairs(values) do
+    if not consumed[key] then fault("a typo has removed the row %s", key) end
   end
-  if found.view_all.all ~= (all[1] and '"' .. table.concat(all, " ") .. '"') then
-    fault("after a failed edit, view_all differs from its source: %s", model.describe(found))
-  end
+  run_and_check(world, step, script)
+end
+
+local function make_and_undo_bad_row(world, step, script, values)
+  local key = values[step.key] and step.key or sorted_keys(values)[1]
+  world:call(step.process, "set_bad_key", { key = key })
+  run_failing(world, step, script)
+  local consumed = check_errors(world, step, script, { [key] = true })
+  if consumed[key] then fault("consumers still have the failing row %s", key) end
+  world:count("events", "failing rows of views")
+  world:call(step.process, "set_bad_key", {})
+  run_and_check(world, step, script)
 end
 
 local function edit_script(world, step, topic)
@@ -276,18 +336,20 @@ steps.views = {
       world:call(step.process, "disturb_view", request)
       world.stored.has_views = nil
     end
-    local source = script.group .. " " .. topic.name
-    if step.edit == "early_typo" and world.stored.views_source == source then
-      fail_with_backlog(world, step, script, topic)
+    world:call(step.process, "set_bad_key", {})
+    local source, values = script.group .. " " .. topic.name, model.values(topic)
+    local can_fail = next(values) and not can_lose_rows(world, step, script)
+    -- This typo comes before the job has read what other steps have done.
+    if step.edit == "early_typo" and can_fail and world.stored.views_source == source then
+      run_typo(world, step, script, values)
     end
     world.stored.views_source = nil
     local from = step.edit == "earliest" and "earliest" or nil
-    if not run(world, step, script, from, step.crash) then return end
+    if not run_and_check(world, step, script, from, step.crash) then return end
     world.stored.has_views, world.stored.views_source = true, source
-    check(world, script, step.reader or 1)
-    check_status(world, step, script, true)
-    if step.edit == "typo" and next(model.values(topic)) then
-      expect_failure(world, step, script)
+    if can_fail and step.edit == "typo" then make_and_undo_typo(world, step, script, values) end
+    if can_fail and step.edit == "bad_row" then
+      make_and_undo_bad_row(world, step, script, values)
     end
     world:count("events", "views compared")
   end,
