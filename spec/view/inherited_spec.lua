@@ -9,17 +9,27 @@ local function double(n) return 2 * n end
 
 local function map(from, f) return { from = from, map = f } end
 
+-- Returns the job's error. `wait` can leave records unread that it has applied, and the next start
+-- would take those for changes, so this also reads them.
+local function drain(views, schema, group)
+  local job = assert(fixture.store:job(fixture.script(views, schema, group)))
+  local _, message = job:wait(60000)
+  while job:stats().lag > 0 do assert(job:run(0)) end
+  assert(job:close())
+  return message
+end
+
 -- Each runs the views, and returns the error of the last job.
 local LAYOUTS = {
   ["in one job"] = function(f, schema)
     local views = { cards = map("users", f), twice = map("cards", double) }
     views.last = map("twice", double)
-    return (select(2, fixture.drain(fixture.script(views, schema))))
+    return drain(views, schema)
   end,
   ["in another job"] = function(f, schema)
-    fixture.drain(fixture.script({ cards = map("users", f) }, schema))
+    drain({ cards = map("users", f) }, schema)
     local views = { twice = map("cards", double), last = map("twice", double) }
-    return (select(2, fixture.drain(fixture.script(views, 1, "second"))))
+    return drain(views, 1, "second")
   end,
 }
 
