@@ -39,6 +39,13 @@ for _, kind in ipairs { "sum", "index", "collect" } do
       assert.same(before, rows "v")
     end)
 
+    it("fails a view that was a map, although on_error = skip hides the failures", function()
+      build({ v = { from = "players", map = type } }, 2)
+      local views = { v = { from = "players", on_error = "skip", [kind] = error } }
+      for _ = 1, 2 do build_failing(BARREN, views, 3) end
+      raises(BARREN, get, "v", "ana")
+    end)
+
     it("fails the view until a row gives a result, which is then its only one", function()
       build_failing(BARREN, by "club", 2)
       put("players", { cy = { club = "blue", points = 1 } })

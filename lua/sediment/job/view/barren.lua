@@ -29,6 +29,13 @@ function barren.begin(view, is_new_script)
   set_state(view, view.kind ~= "map" and is_guarded and "untried" or nil)
 end
 
+-- Whether the memo does not say which rows had results, so that `on_error = "skip"` would hide a
+-- typo. A repair has emptied the memo, and the facts of a map never list its values.
+local function has_unlisted_results(view)
+  local was_map = view.last_build ~= nil and view.last_build.kind == "map"
+  return was_map or passes.is_repairing(view)
+end
+
 --- Call it after each call of the view's function while `view.barren` is set. Returns whether the
 --- row is held.
 ---@param view sediment.view
@@ -41,8 +48,7 @@ function barren.note_call(view, cause)
     set_state(view, view.barren ~= "untried" and "refuted" or nil)
     return false
   end
-  -- A repair has forgotten which rows had results, so `on_error = "skip"` would hide a typo.
-  local is_hidden_failure = view.call.failure and view.skips and passes.is_repairing(view)
+  local is_hidden_failure = view.call.failure and view.skips and has_unlisted_results(view)
   local is_held = cause == "visit" and (has_skipped or is_hidden_failure)
   if is_held and view.barren == "untried" then set_state(view, "held") end
   return is_held and not view.call.failure or false
