@@ -13,6 +13,7 @@ local suspects = {}
 ---@param view sediment.view
 function suspects.load(view)
   view.suspects, view.suspect_count, view.suspects_since = {}, 0, nil
+  view.postponed = {}
   for key in view.memo.kv:range { prefix = memo.SUSPECT } do
     view.suspects[key:sub(#memo.SUSPECT + 1)] = 0
     view.suspect_count, view.suspects_since = view.suspect_count + 1, 0
@@ -51,12 +52,26 @@ end
 ---@param name string
 ---@return sediment.view.cause?
 function suspects.remove(view, name)
-  if not view.suspects[name] then return nil end
+  if not (view.suspects[name] or view.postponed[name]) then return nil end
   local cause = suspects.cause(view, name)
   if not view.is_blank then view.memo:set(memo.SUSPECT .. name, nil) end
+  view.postponed[name] = nil
+  if not view.suspects[name] then return cause end
   view.suspects[name], view.suspect_count = nil, view.suspect_count - 1
   if view.suspect_count == 0 then view.suspects, view.suspects_since = {}, nil end
   return cause
+end
+
+--- For a group that a later phase of the rebuild will compute anyway. It is no suspect until then,
+--- but the memo remembers whether it has changed.
+---@param view sediment.view
+---@param name string
+---@param cause sediment.view.cause
+function suspects.postpone(view, name, cause)
+  local old_cause = suspects.remove(view, name)
+  if cause ~= "change" and old_cause ~= "change" then return end
+  view.postponed[name] = true
+  view.memo:set(memo.SUSPECT .. name, "change")
 end
 
 --- Returns a serial that is not above that of any suspect, or nil if there is none.
