@@ -1,6 +1,10 @@
 -- The programs of the last release that behave differently now. README.md describes a row.
 local NGINX = "nginx/examples_spec: an example for nginx "
 local LOGIN, RATE_LIMITER = "examples/nginx/login.lua", "examples/nginx/rate_limiter.lua"
+local VIEWS = "project/docs_views_spec: "
+local MISTAKE = VIEWS .. "the table of failed edits in docs/views.md "
+local FAILING_ROW = "A failing row makes a view raise"
+local FAILED_EDIT = { entry = "A failed edit makes a view raise" }
 
 return {
   ["project/docs_tasks_spec: the examples of docs/compaction.md"] = {
@@ -43,4 +47,32 @@ return {
       },
     },
   },
+  ["project/docs_tasks_spec: the examples of docs/views.md"] = {
+    entry = FAILING_ROW,
+    edits = {
+      { file = "docs/views.md", old = "2> run.log\n", new = "2> run.log\nfailed\n" },
+      { file = "docs/views.md", old = "emit: an integer below", new = "emit: a number below" },
+      {
+        file = "docs/views.md",
+        old = "got 'many'\n",
+        new = "got 'many'\n$ sediment delete players di > delete.log 2>&1\n",
+      },
+    },
+  },
+  [VIEWS .. "the manual's steps to erase a key from views leave only its tombstone"] = {
+    entry = FAILING_ROW,
+    edits = {
+      {
+        file = "spec/project/docs_views_spec.lua",
+        old = "assert(job:wait() and job:close() and store:close())",
+        new = "job:wait() assert(job:close() and store:close())",
+      },
+    },
+  },
+  [MISTAKE .. "Names an input that does not exist"] = FAILED_EDIT,
+  [MISTAKE .. "Raises an error for some rows"] = FAILED_EDIT,
+  [MISTAKE .. "Raises an error for every row"] = FAILED_EDIT,
+  [MISTAKE .. "Raises an error in `reduce`"] = FAILED_EDIT,
+  [MISTAKE .. "Adds a view that fails for every row"] = FAILED_EDIT,
+  [MISTAKE .. "Emits nothing, as after the typo `p.tema`"] = FAILED_EDIT,
 }
