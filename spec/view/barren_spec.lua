@@ -1,5 +1,7 @@
 -- A rebuild that skips every `emit`, as after a misspelt field.
+local Output = require "sediment.job.output"
 local fixture = require "view.fixture"
+local size_limits = require "sediment.job.output.size_limits"
 
 local build, build_failing, put = fixture.build, fixture.build_failing, fixture.put
 local get, raises, rows = fixture.get, fixture.raises, fixture.rows
@@ -52,6 +54,24 @@ for _, kind in ipairs { "sum", "index", "collect" } do
       build(by "club", 2)
       assert.matches("^blue[^ ]*$", fixture.consumed_keys "v")
       assert.equal(1, fixture.call("v", "count"))
+    end)
+
+    it("is not assumed of a correct edit whose first rows skip theirs", function()
+      local transact, commit_bytes, commits = Output.transact, size_limits.TABLE_JOB, 0
+      finally(function() Output.transact, size_limits.TABLE_JOB = transact, commit_bytes end)
+      local players = { zoe = { team = "red", club = "east", points = 1 } }
+      for i = 1, 1200 do players["k" .. i] = { team = "red", points = 1 } end -- Over one slice.
+      put("players", players)
+      build(by "team", 1)
+      size_limits.TABLE_JOB = 20000
+      function Output.transact(...)
+        transact(...)
+        commits = commits + 1
+        assert(fixture.call("v", "count") > 0)
+      end
+      build(by "club", 2)
+      assert.matches("^east[^ ]*$", fixture.consumed_keys "v")
+      assert.is_true(commits > 2)
     end)
 
     it("is accepted after another change of the script, and if the view was empty", function()
