@@ -7,7 +7,7 @@ local memo = require "sediment.job.view.memo"
 return function(input)
   local out, writes = core.view_writes(), core.view_writes()
   local rules = { part = tostring }
-  local ledger, closures = core.view_ledger(rules, "index", {}, type, out, writes, 99, 0)
+  local ledger, closures = core.view_ledger(rules, "index", {}, type, out, writes, 99)
   writes:set("rid", input)
   ledger:has_entry(nil, "a\0id\0")
   closures.begin "id"
