@@ -41,6 +41,20 @@ local function put_object(kv)
   end)
 end
 
+local function get_object(kv)
+  put_object(kv)()
+  return inputs.for_each_key(CALLS, function(key) return kv:get(key) end)
+end
+
+local function get_from_view(kv, store)
+  put_object(kv)()
+  local views = { copy = { from = "t", map = function(row) return row end } }
+  local job = assert(store:job { group = "g", format = "json", views = views })
+  assert(job:wait() and job:close())
+  local copy = assert(store:view "copy")
+  return inputs.for_each_key(CALLS, function(key) return copy:get(key) end)
+end
+
 local function incr(kv)
   return inputs.for_each_key(CALLS, function(key) return kv:incr(key, 1, { init = 0 }) end)
 end
@@ -79,6 +93,8 @@ return {
   table_row("JSON table", "table", inputs.clean_topic, JSON),
   table_row("JSON table, 12 partitions", "JSON table", twelve_partitions, JSON),
   kv_row("kv:get", "read floor", get),
+  kv_row("kv:get, JSON", "kv:get", get_object, JSON),
+  kv_row("kv:get, store:view", "kv:get, JSON", get_from_view, JSON),
   kv_row("kv:put", "append", put),
   kv_row("kv:put, 8 partitions", "kv:put", put, { partitions = 8 }),
   kv_row("kv:put, ttl", "kv:put", put_with_ttl),
