@@ -26,7 +26,7 @@ local job = assert(store:job {
 local function show(title)
   assert(job:wait())
   print("\n" .. title)
-  local cheapest = assert(store:kv("cheapest", { format = "json", key_format = "tuple" }))
+  local cheapest = assert(store:view "cheapest")
   for _, entry in cheapest:range() do print(("  %-6s %6.2f"):format(entry.item, entry.euros)) end
 end
 

@@ -18,7 +18,7 @@ end
 ---@param directory string
 function gateway.open(directory)
   store = assert(sediment.open(directory))
-  access = assert(store:kv("access", { format = "json" }))
+  access = assert(store:view "access")
   -- The mirrors come first, so that the job knows that it must wait for them.
   for _, topic in ipairs { "api-keys", "plans" } do
     assert(sediment.mirror { source = cluster, target = store, topic = topic })
@@ -26,16 +26,15 @@ function gateway.open(directory)
   assert(store:job(script))
 end
 
--- An edit of the script does not clear this, so it never takes all servers out of service at once.
+-- Neither a rebuild nor a failing key clears this, so they take no server out of service.
 function gateway.ready()
   if not access:ready() then return ngx.exit(503) end
   ngx.say "ready"
 end
 
 function gateway.serve()
-  if not access:ready() then return ngx.exit(503) end -- A valid key may not have arrived yet.
-  local key = ngx.var.http_x_api_key
-  local row = key and access:get(key)
+  local ok, row = pcall(access.get, access, ngx.var.http_x_api_key or "")
+  if not ok then return ngx.exit(503) end -- The view is not built yet, or fails on this key.
   if not row then return ngx.exit(401) end
   ngx.say(row.owner, " may send ", row.limit, " requests an hour")
 end

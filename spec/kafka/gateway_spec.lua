@@ -33,6 +33,12 @@ describe("the gateway example", function()
     end)
   end
 
+  local function await_status(key, status)
+    Edge.await(key .. " gets " .. status, function()
+      return request("/", key) == status, nginx:log()
+    end)
+  end
+
   local function await_log(text)
     await_in_service(text, function() return nginx:log():find(text, 1, true) end)
   end
@@ -68,7 +74,7 @@ describe("the gateway example", function()
     support.cleanup()
   end)
 
-  it("is ready once it has loaded, and stays so through edits, typos and an outage", function()
+  it("is ready once it has loaded, and serves through edits and an outage, but not a typo", function()
     link:cut_at(relay.FETCH)
     start()
     Edge.await("the job runs", function() return nginx:log():find "has not been built" end)
@@ -82,14 +88,15 @@ describe("the gateway example", function()
     await_in_service("the edit applies", function() return limit_of "k999" == 1200 end)
 
     deploy("per_minute", "per_minuet")
-    await_log "per_minuet"
+    await_status("k999", 503) -- It is the last key that a rebuild visits.
     assert(keys:append("k1", nil))
-    await_in_service("k1 is revoked", function() return request("/", "k1") == 401 end)
-    assert(keys:append("k3", '{"owner":"bo","plan":"basic"}'))
-    await_in_service("k3 fails", function() return request("/", "k3") == 401 end)
+    await_status("k1", 401)
+    assert.equal(200, (request "/ready"))
+    deploy("per_minuet", "per_minute")
+    await_status("k999", 200)
     assert.equal(1200, limit_of "k2")
 
-    edit("per_minuet", "per minute")
+    edit("per_minute", "per minute")
     assert(real.run("kill -HUP " .. nginx:master()))
     await_log "init_by_lua error"
     assert(keys:append("k4", nil))

@@ -577,7 +577,8 @@ describe("resty.sediment over a cluster", function()
                         ["watcher:poll"] = true, ["watcher:poll(0)"] = true }
 
     local function is_refused(phase, call)
-      if call == "job" or call == "window" then return call == "window" end -- `job` returns unsupported.
+      if call == "job" or call == "view" then return false end -- They return unsupported.
+      if call == "window" then return true end
       if phase == "init" then return call ~= "open" and call ~= "topic" and call ~= "kv" and not (OF_NONE[call] or OF_TABLES[call]) end
       if call == "close" then return phase ~= "init_worker" and phase ~= "exit_worker" end
       return not (WAITS_NOT[call] or OF_NONE[call] or MAY_WAIT[phase])
@@ -594,7 +595,7 @@ describe("resty.sediment over a cluster", function()
         if message ~= "" then assert.matches(reason, message) end
         count = count + 1
       end
-      assert.equal(12 * 96, count)
+      assert.equal(12 * 97, count)
     end)
   end)
 

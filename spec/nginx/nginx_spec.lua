@@ -377,7 +377,7 @@ describe("resty.sediment", function()
         if message ~= "" then assert.matches(phase_server.reason(where), message) end
         count = count + 1
       end
-      assert.equal(12 * 96, count)
+      assert.equal(12 * 97, count)
       for where in pairs(said) do assert(found[where] or where:find "^ssl", where .. " was not tried") end
     end)
   end)

@@ -73,6 +73,7 @@ local CALLS = {
     state = state or opened
   end },
   { "kv", function() return store:kv "pairs" end },
+  { "view", function() return unless_unsupported(store:view "absent") end },
   { "table{snapshot=}", function() saved = assert(store:table("t", { snapshot = true })) end },
   { "update", function() return state and state:update() end },
   { "put", function() return state and state:put("k", "v") end },
