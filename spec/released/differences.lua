@@ -55,7 +55,8 @@ return {
       {
         file = "docs/views.md",
         old = "got 'many'\n",
-        new = "got 'many'\n$ sediment delete players di > delete.log 2>&1\n",
+        new = "got 'many'\n$ sediment delete players di 2> run.log\n"
+          .. "$ sediment run teams.lua 2> run.log\n",
       },
     },
   },
