@@ -20,7 +20,9 @@ function manual.reference() return scripts.shell "cat docs/api/*.md" end
 --- Returns a page's code blocks in one language, each as { heading =, code = }.
 function manual.blocks(page, language)
   local blocks, heading = {}, nil
-  for prose, kind, code in manual.read(page):gmatch "(.-)```([^\n]*)\n(.-)```" do
+  -- The search would take quadratic time in the prose after the last block.
+  local text = manual.read(page):match "^.*```" or ""
+  for prose, kind, code in text:gmatch "(.-)```([^\n]*)\n(.-)```" do
     heading = ("\n" .. prose):match ".*\n#+ ([^\n]+)" or heading
     if kind == language then blocks[#blocks + 1] = { heading = heading, code = code } end
   end
