@@ -57,7 +57,7 @@ describe("a cluster", function()
       fails("unsupported", store:claim_tier())
       fails("unsupported", store:unset_defaults { "retention.ms" })
       for _, method in ipairs { "roll", "retain", "compact", "segments" } do fails("unsupported", topic[method](topic)) end
-      for _, method in ipairs { "maintain", "import", "backup", "verify", "metrics" } do
+      for _, method in ipairs { "maintain", "import", "backup", "verify", "metrics", "view" } do
         fails("unsupported", store[method](store, "x", "y"))
       end
       assert.matches("call it with ':'", support.raised(topic.roll))
