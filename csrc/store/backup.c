@@ -251,13 +251,15 @@ static int take_topic(backup *b, const sdm_topic_entry *topic) {
   int32_t from = copied ? copied->partitions : 0;
   int rc = copied ? 0 : sdm_topics_add(&b->topics, topic);
   if (rc < 0 || !(copied = sdm_topics_find_id(&b->topics, &topic->id))) return rc;
+  /* A view's status describes the cut only if it is the same before and after that. */
+  bool has_new_status = copied->view_status != topic->view_status;
   *copied = *topic;
   for (int32_t p = from; rc == 0 && p < topic->partitions; p++) rc = take_partition(b, topic, p);
   if (rc == SDM_UNKNOWN_TOPIC) forget(b, copied);
-  return rc < 0 && rc != SDM_UNKNOWN_TOPIC ? rc : from < topic->partitions;
+  return rc < 0 && rc != SDM_UNKNOWN_TOPIC ? rc : from < topic->partitions || has_new_status;
 }
 
-/* Returns whether there were topics or partitions to add. */
+/* Returns whether there were topics or partitions to add, or a view has a new status. */
 static int take_listed(backup *b) {
   sdm_store *s = b->store;
   sdm_topic_entry *topics = NULL;
