@@ -68,7 +68,8 @@ static int count_records(sdm_store *s, const sdm_topic_entry *e) {
   return count;
 }
 
-/* Returns the store's id, and each topic's configs and number of records. The caller frees it. */
+/* Returns the store's id, and each topic's configs, view status and number of records. The caller
+** frees it. */
 static char *describe(sdm_store *s) {
   sdm_buf text = SDM_BUF_INIT;
   char id[SDM_UUID_TEXT + 1];
@@ -78,6 +79,7 @@ static char *describe(sdm_store *s) {
   for (size_t i = 0; i < s->topics.count; i++) {
     const sdm_topic_entry *e = s->topics.entries[i];
     must(sdm_buf_printf(&text, "%s %d\n", e->name, count_records(s, e)));
+    must(sdm_buf_printf(&text, "  view %s\n", SDM_VIEW_STATUSES[e->view_status]));
     must(sdm_config_encode(&e->config, &text, "  "));
   }
   must(sdm_buf_append(&text, "", 1));
@@ -115,6 +117,7 @@ static trial begin(const char *ending, const char *name) {
   must(open_store(d, false, &s));
   t.expected = describe(s);
   CHECK(strstr(t.expected, "kind memo") && strstr(t.expected, "kind queue"));
+  CHECK(strstr(t.expected, "view ready"));
   sdm_store_unref(s);
   sim_free(d);
   return t;
