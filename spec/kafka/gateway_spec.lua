@@ -74,7 +74,7 @@ describe("the gateway example", function()
     support.cleanup()
   end)
 
-  it("is ready once it has loaded, and serves through edits and an outage, but not a typo", function()
+  it("is ready once loaded, and serves through edits and an outage, but not a typo", function()
     link:cut_at(relay.FETCH)
     start()
     Edge.await("the job runs", function() return nginx:log():find "has not been built" end)

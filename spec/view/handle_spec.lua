@@ -17,6 +17,12 @@ local VIEWS = {
   end },
 }
 
+local function values(iterator)
+  local found = {}
+  for _, value in iterator do table.insert(found, value) end
+  return table.concat(found, " ")
+end
+
 local function list(iterator)
   local items = {}
   for key, value in iterator do items[#items + 1] = key .. "=" .. value end
@@ -88,15 +94,22 @@ describe("store:view", function()
     local visits, ranking = assert(store:view "visits"), assert(store:view "ranking")
     assert.equal(1, visits:get { "red", 12 }.sum)
     assert.is_nil(visits:get { "red", 13 })
-    assert.equal('["red",12]', visits:record { "red", 12 }.key)
     assert.error_matches(function() visits:get { "red", "12" } end, "pass tonumber")
-    local red = '["red",5,"ana"]=ana ["red",12,"bo"]=bo'
-    assert.equal(red, list(ranking:range { prefix = { "red" } }))
-    assert.equal(red, list(ranking:range { from = { "c" } }))
-    assert.equal('["blue",7,"cy"]=cy', list(ranking:pairs { prefix = { "blue" } }))
-    local next_page = ranking:range { prefix = { "red" }, after = '["red",5,"ana"]' }
-    assert.equal('["red",12,"bo"]=bo', list(next_page))
-    assert.same({ '["red",5,"ana"]', "ana" }, { ranking:floor { "red", 11 } })
+    assert.equal("ana bo", values(ranking:range { prefix = { "red" } }))
+    assert.equal("ana bo", values(ranking:range { from = { "c" } }))
+    assert.equal("cy", values(ranking:pairs { prefix = { "blue" } }))
+    assert.equal("ana", select(2, ranking:floor { "red", 11 }))
+  end)
+
+  it("takes back each key that it returns", function()
+    fixture.build(VIEWS)
+    local ranking = assert(store:view "ranking")
+    local key = ranking:range { prefix = { "red" } }()
+    assert.equal(key, ranking:range { from = "red" }())
+    assert.equal(key, ranking:record { "red", 5, "ana" }.key)
+    assert.equal("ana", ranking:get(key))
+    assert.equal("bo", values(ranking:range { after = key }))
+    assert.equal("bo", values(ranking:range { prefix = { "red" }, after = key }))
   end)
 
   it("has the option key_format", function()
@@ -149,7 +162,7 @@ describe("store:view", function()
     local teams, ranking = assert(store:view "teams"), assert(store:view "ranking")
     local function read(tx)
       return tx:get(teams, "red").sum, tx:get(ranking, { "blue", 7, "cy" }),
-        list(tx:range(ranking, { prefix = { "red" }, reverse = true, limit = 1 }))
+        values(tx:range(ranking, { prefix = { "red" }, reverse = true, limit = 1 }))
     end
     local function check_rejected()
       local _, message, code = store:transaction(read)
@@ -158,7 +171,7 @@ describe("store:view", function()
     end
     check_rejected()
     fixture.build(VIEWS)
-    assert.same({ true, 17, "cy", '["red",12,"bo"]=bo' }, { store:transaction(read) })
+    assert.same({ true, 17, "cy", "bo" }, { store:transaction(read) })
     assert(store:delete_topic "teams")
     fixture.put("teams", { red = { sum = 0 } })
     check_rejected()
@@ -188,7 +201,7 @@ describe("store:view", function()
         on_record = function(record)
           local sum = teams:get(record.value).sum
           assert(job_store:transaction(function(tx)
-            tx:put(out, "k", sum .. list(tx:range(ranking, { prefix = { "blue" } })))
+            tx:put(out, "k", sum .. values(tx:range(ranking, { prefix = { "blue" } })))
           end))
         end,
       }
@@ -196,7 +209,7 @@ describe("store:view", function()
       fixture.build(VIEWS)
       if exactly_once then teams = nil end -- Its job has been closed.
       assert(jobs.drain(script))
-      assert.same({ k = '17["blue",7,"cy"]=cy' }, jobs.contents "out")
+      assert.same({ k = "17cy" }, jobs.contents "out")
       assert.same({}, jobs.contents "dead")
     end)
   end

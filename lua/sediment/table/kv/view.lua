@@ -134,10 +134,23 @@ local function has_list(method, argument)
   return false
 end
 
+local function unchanged(key) return key end
+
+-- This format takes a list as a tuple, but any other key as it is stored, and returns stored keys.
+-- So each key that one call returns can be passed to any other.
+local function new_list_format()
+  local tuples = format.new("key", "tuple") ---@type any
+  local function encode(key)
+    if type(key) == "string" then return key end
+    return tuples.encode(key)
+  end
+  return { name = "tuple", encode = encode, text = unchanged, returns_bytes = true }
+end
+
 -- A key format that the program has named also decides what a list means.
 local function with_tuples(tbl)
   local plain, keys = keyed.unwrap(tbl)
-  return keyed.wrap(plain, keys or format.new("key", "tuple"))
+  return keyed.wrap(plain, keys or new_list_format())
 end
 
 ---@param given any
