@@ -48,6 +48,7 @@ end
 
 local function get_from_view(kv, store)
   put_object(kv)()
+  require("sediment.scheduler").blocking.host.log = function() end
   local views = { copy = { from = "t", map = function(row) return row end } }
   local job = assert(store:job { group = "g", format = "json", views = views })
   assert(job:wait() and job:close())
@@ -77,7 +78,7 @@ local function kv_row(name, beside, work_of, options)
     inputs.compacted_topic(store, "t", options.partitions)
     return work_of(assert(store:kv("t", { format = options.format })), store)
   end
-  return { name = name, per = "call", beside = beside, prepare = prepare }
+  return { name = name, per = "call", beside = beside, prepare = prepare, since = options.since }
 end
 
 local function table_row(name, beside, create_topic, options)
@@ -94,7 +95,7 @@ return {
   table_row("JSON table, 12 partitions", "JSON table", twelve_partitions, JSON),
   kv_row("kv:get", "read floor", get),
   kv_row("kv:get, JSON", "kv:get", get_object, JSON),
-  kv_row("kv:get, store:view", "kv:get, JSON", get_from_view, JSON),
+  kv_row("store:view, get", "kv:get, JSON", get_from_view, { format = "json", since = "1.0.0" }),
   kv_row("kv:put", "append", put),
   kv_row("kv:put, 8 partitions", "kv:put", put, { partitions = 8 }),
   kv_row("kv:put, ttl", "kv:put", put_with_ttl),
