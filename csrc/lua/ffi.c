@@ -17,6 +17,7 @@ static const struct {
     {"dict_set", (any_function *)sdml_ffi_dict_set},
     {"digest", (any_function *)sdml_ffi_digest},
     {"map_get", (any_function *)sdml_ffi_map_get},
+    {"map_get_current", (any_function *)sdml_ffi_map_get_current},
     {"map_incr", (any_function *)sdml_ffi_map_incr},
     {"map_is_current", (any_function *)sdml_ffi_map_is_current},
     {"map_put", (any_function *)sdml_ffi_map_put},

@@ -83,19 +83,33 @@ static int map_entry(lua_State *L) {
   return 5;
 }
 
-int sdml_ffi_map_get(sdml_map *m, const char *key, int key_size, char *value, int capacity,
-                     bool has_own_time) {
+/* `is_checked` says that the caller has just checked the topic, so its status is recent. */
+[[gnu::always_inline]] static inline int copy_value(sdml_map *m, const char *key, int key_size,
+                                                    char *value, int capacity, bool has_own_time,
+                                                    bool is_checked) {
   sdm_table_file *f = m->table ? sdm_table_view(m->table) : NULL;
+  if (!f) return -2;
   sdm_table_entry e;
-  int rc = f ? sdm_table_find(f, key, (size_t)key_size, &e) : SDM_NOT_FOUND;
-  if (rc < 0 || sdml_map_is_doubtful(m)) return -2;
-  if (rc == 0 || e.value_size > capacity) return rc == 0 ? -1 : -2;
+  int rc = sdm_table_find(f, key, (size_t)key_size, &e);
+  bool is_no_view = is_checked && m->topic->topic->entry.view_status == SDM_VIEW_NONE;
+  if (!is_no_view && sdml_map_is_doubtful(m)) return -2;
+  if (rc != 1 || e.value_size > capacity) return rc == 0 ? -1 : -2;
   if (e.deadline != 0) {
     if (has_own_time || m->topic->store->has_clock) return -2;
     if (sdm_table_entry_has_expired(&e, sdm_wall_ms())) return -1;
   }
   memcpy(value, e.value, (size_t)e.value_size);
   return e.value_size;
+}
+
+int sdml_ffi_map_get(sdml_map *m, const char *key, int key_size, char *value, int capacity,
+                     bool has_own_time) {
+  return copy_value(m, key, key_size, value, capacity, has_own_time, false);
+}
+
+int sdml_ffi_map_get_current(sdml_map *m, const char *key, int key_size, char *value,
+                             int capacity) {
+  return copy_value(m, key, key_size, value, capacity, false, true);
 }
 
 /* map:count() -> keys, file bytes, build, whether keys are expiring, extended entries,

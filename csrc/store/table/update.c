@@ -49,9 +49,17 @@ static bool is_current(sdm_table *t, const update *u) {
          !sdm_table_needs_rewrite(&t->view->header, &e->state);
 }
 
+static inline bool has_all_records(sdm_table *t, sdm_topic *topic) {
+  return sdm_table_known_ends(t, topic) && sdm_topic_check_in_place(topic) == 0;
+}
+
 bool sdm_table_shows_all(sdm_table *t, sdm_topic *topic) {
-  return sdm_topic_check(topic) == 0 && sdm_table_known_ends(t, topic) &&
-         sdm_topic_check_in_place(topic) == 0;
+  return sdm_topic_check(topic) == 0 && has_all_records(t, topic);
+}
+
+bool sdm_table_is_readable(sdm_table *t, sdm_topic *topic) {
+  return sdm_topic_check(topic) == 0 && topic->entry.view_status <= SDM_VIEW_READY &&
+         has_all_records(t, topic);
 }
 
 /* While the store was closed, the log may have lost its tail or been restored from a copy. */

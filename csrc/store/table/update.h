@@ -35,6 +35,9 @@ int sdm_table_put_in_turn(sdm_table *t, sdm_topic *topic, sdm_table_write *w,
 /* Whether t->view is known to show all of the topic. It takes no lock and opens no partition. */
 bool sdm_table_shows_all(sdm_table *t, sdm_topic *topic);
 
+/* The same, and the topic is no view whose reads may have to raise. */
+bool sdm_table_is_readable(sdm_table *t, sdm_topic *topic);
+
 /* The step of sdm_table_put, for a commit's records of this topic. They have their offsets, and
 ** are grouped by partition in offset order. */
 int sdm_table_committed(sdm_table *t, sdm_topic *topic, const sdm_record *records,
