@@ -24,7 +24,9 @@ return {
     local out = assert(store:topic(name, { cleanup_policy = "compact" }))
     if kind == "window" then
       local function on_close(key, count) assert(out:append(key, count)) end
-      window = assert(store:window(name .. "-windows", { size_ms = "1m", on_close = on_close }))
+      window = assert(store:window(name .. "-windows", {
+        size_ms = "1m", grace_ms = 0, on_close = on_close,
+      }))
     else
       counts = assert(store:table(name, { shared = true, decode = tonumber, coalesce = coalesces }))
     end

@@ -11,7 +11,9 @@ describe("sediment erase of a window's topic", function()
     assert(input:append("ana", "SECRET") and input:append('{"id":1}', "SECRET"))
     commands.write([[local window
       return { topics = { "in" }, exactly_once = true, checkpoint = false,
-        init = function(_, own) window = own:window("w", { size_ms = "1d", on_close = print }) end,
+        init = function(_, own)
+          window = own:window("w", { size_ms = "1d", grace_ms = 0, on_close = print })
+        end,
         on_record = function(r) window:add(r.key, r, function() return r.value end) end }]], "j")
     support.succeeded(scripts.sediment(directory, "run", "j", "--store", "store"))
     local function erase(...)

@@ -16,7 +16,7 @@ return { group = "totals", format = "json", views = {
 
 local TABLES = [[
 return { group = "counter", topics = { "rows" }, tables = { seen = {}, lookup = {} },
-  windows = { minutes = { size_ms = "1m", on_close = function() end } },
+  windows = { minutes = { size_ms = "1m", grace_ms = 0, on_close = function() end } },
   on_record = function(record, db)
     db.seen:put(record.key, db.lookup:get "a" or "none")
     db.minutes:add(record.key, record, function(count) return (count or 0) + 1 end)

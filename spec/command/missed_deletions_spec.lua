@@ -105,7 +105,7 @@ describe("a job that has missed a tombstone", function()
       return { topics = { "t" }, exactly_once = true, checkpoint = false,
         init = function(_, store)
           local out = store:topic "out"
-          window = store:window("open", { size_ms = "1000d",
+          window = store:window("open", { size_ms = "1000d", grace_ms = 0,
             on_close = function(key, count) assert(out:append(key, count)) end })
         end,
         on_record = function(r) window:add("n", r, function(n) return (n or 0) + 1 end) end }]]

@@ -88,7 +88,7 @@ describe("sediment run --follow", function()
   it("maintains the store once a job with windows has handled its backlog", function()
     commands.fill(3, { retention_ms = -1 })
     commands.write [[return { topics = { "t" }, on_record = function() end,
-      windows = { w = { size_ms = "1m", on_close = function() end } } }]]
+      windows = { w = { size_ms = "1m", grace_ms = 0, on_close = function() end } } }]]
     local pipe, pid = follow()
     local deadline = os.time() + 60
     while not core.store_status(store).maintained and os.time() < deadline do core.sleep_ms(10) end

@@ -296,7 +296,7 @@ describe("sediment trim", function()
 
     it("names one that has only windows", function()
       fill {}
-      run("minutes", "topics = { 't' }, windows = { w = { size_ms = 60000, "
+      run("minutes", "topics = { 't' }, windows = { w = { size_ms = 60000, grace_ms = 0, "
         .. "on_close = function() end } }, "
         .. "on_record = function(r, db) db.w:add(r.key, r, function() return 1 end) end")
       assert.matches("job 'minutes' can no longer rebuild its tables: w", trim "t --before 1")

@@ -20,6 +20,7 @@ local function describe_fixture(archive)
     directory, now = support.foreign(), WRITTEN
     local extract = "tar --warning=no-timestamp -xzf spec/compat/data/%s -C '%s'"
     assert.equal(0, disk.run(extract:format(archive, directory)))
+    disk.add_grace(directory .. "minutes.lua")
     store = open "store"
     jobs.store = store
   end)

@@ -13,6 +13,7 @@ local function describe_fixture(archive)
     directory, now = support.foreign(), WRITTEN
     local extract = "tar --warning=no-timestamp -xzf spec/compat/data/%s -C '%s'"
     assert.equal(0, disk.run(extract:format(archive, directory)))
+    disk.add_grace(directory .. "minutes.lua")
     store = support.open(directory .. "store", { clock = function() return now end })
     jobs.store = store
   end)

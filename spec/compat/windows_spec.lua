@@ -11,6 +11,7 @@ local function describe_fixture(archive)
     directory = support.foreign()
     local extract = "tar --warning=no-timestamp -xzf spec/compat/data/%s -C '%s'"
     assert.equal(0, disk.run(extract:format(archive, directory)))
+    disk.add_grace(directory .. "totals.lua")
     store = support.open(directory .. "store")
     fixture.store = store
   end)

@@ -24,7 +24,8 @@ return {
   init = function(_, store)
     local totals = assert(store:topic("totals", {}))
     window = assert(store:window("open", {
-      size_ms = "1m", on_close = function(key, count) assert(totals:append(key, count)) end,
+      size_ms = "1m", grace_ms = 0,
+      on_close = function(key, count) assert(totals:append(key, count)) end,
     }))
   end,
   on_record = function(record)

@@ -23,7 +23,7 @@ JOBS["minutes.lua"] = [[
 local function close(page, count, _, _, db) assert(db.counts:incr(page, count, { init = 0 })) end
 return {
   group = "minutes", topics = { "visits" },
-  windows = { open = { size_ms = "1m", on_close = close } }, tables = { counts = {} },
+  windows = { open = { size_ms = "1m", grace_ms = 0, on_close = close } }, tables = { counts = {} },
   on_record = function(record, db)
     db.open:add(record.key, record, function(count) return (count or 0) + 1 end)
   end,

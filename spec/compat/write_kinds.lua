@@ -55,7 +55,7 @@ local window
 run {
   group = "minutes", topics = { "events" }, exactly_once = true, checkpoint = false,
   init = function(_, own)
-    window = assert(own:window("open", { size_ms = "1m", on_close = function() end }))
+    window = assert(own:window("open", { size_ms = "1m", grace_ms = 0, on_close = function() end }))
   end,
   on_record = function(record)
     window:add(record.key, record, function(count) return (count or 0) + 1 end)

@@ -9,7 +9,7 @@ return {
   init = function(_, store)
     local totals = assert(store:topic("totals", {}))
     window = assert(store:window("open", {
-      size_ms = 100, step_ms = 50,
+      size_ms = 100, grace_ms = 0, step_ms = 50,
       on_close = function(key, t, start) assert(totals:append(key .. start, t.sum)) end,
     }))
   end,

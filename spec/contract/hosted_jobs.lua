@@ -159,7 +159,7 @@ it("closes windows over transactional input in several partitions", function()
     init = function(_, own)
       local out = assert(own:topic(names.out, {}))
       window = assert(own:window(names.windows, {
-        size_ms = 1000, idle_ms = 0,
+        size_ms = 1000, grace_ms = 0, idle_ms = 0,
         on_close = function(_, sum, from) assert(out:append(from, sum)) end,
       }))
     end,
@@ -185,7 +185,9 @@ it("empties the declared tables and windows that it writes when it starts again"
   for _, run in ipairs { {}, {}, { from = "earliest" }, { schema = 2 } } do
     local job = start({
       tables = { [names.counts] = {}, [names.out] = {} }, idle_ms = 50, order = "timestamp",
-      windows = { [names.windows] = { size_ms = 1000, idle_ms = 0, on_close = close } },
+      windows = { [names.windows] = {
+        size_ms = 1000, grace_ms = 0, idle_ms = 0, on_close = close,
+      } },
       schema = run.schema,
       on_record = function(r, db)
         db[names.windows]:add(r.key, r, function(n) return (n or 0) + 1 end)

@@ -90,7 +90,9 @@ local CALLS = {
       local job = assert(c.store:job {
         group = "g", topics = { "t" }, exactly_once = true, checkpoint = false,
         init = function(_, store)
-          window = assert(store:window("w", { size_ms = 1, on_close = function() end }))
+          window = assert(store:window("w", {
+            size_ms = 1, grace_ms = 0, on_close = function() end,
+          }))
         end,
         on_record = function(record) window:add("k", record, function() return 1 end) end,
       })

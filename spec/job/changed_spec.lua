@@ -134,7 +134,8 @@ describe("a job whose hook writes a table", function()
 
   it("starts again if that is the on_close of an idle window", function()
     local function close(key, n, _, _, db) assert(db.copy:put(key, n)) end
-    local idle = script { windows = { open = { size_ms = 10, idle_ms = 0, on_close = close } } }
+    local open = { size_ms = 10, grace_ms = 0, idle_ms = 0, on_close = close }
+    local idle = script { windows = { open = open } }
     function idle.on_record(r, db) db.open:add(r.key, r, function(n) return (n or 0) + 1 end) end
     assert(input:append("a", "v", { timestamp = 100 }))
     run(idle)
@@ -202,7 +203,8 @@ describe("a job that starts again", function()
   after_each(fixture.cleanup)
 
   local function window(options)
-    options.size_ms, options.on_close = options.size_ms or 1000, nothing
+    options.size_ms, options.grace_ms = options.size_ms or 1000, options.grace_ms or 0
+    options.on_close = nothing
     return { open = options }
   end
 
@@ -400,7 +402,8 @@ describe("an edited script", function()
     fails("policy", "the log cannot rebuild", script { topics = { "u" } })
   end)
 
-  for field, options in pairs { tables = {}, windows = { size_ms = 1000, on_close = nothing } } do
+  local window_options = { size_ms = 1000, grace_ms = 0, on_close = nothing }
+  for field, options in pairs { tables = {}, windows = window_options } do
     it("empties one of its " .. field .. " that a typo has hidden when it started again", function()
       local function counting(name, schema)
         local result = script { schema = schema, tables = {} }

@@ -57,7 +57,7 @@ describe("a job with a window", function()
     local window
     assert(fixture.drain(fixture.script {
       init = function(_, own)
-        window = assert(own:window("w", { size_ms = "1m", on_close = error }))
+        window = assert(own:window("w", { size_ms = "1m", grace_ms = 0, on_close = error }))
       end,
       on_record = function(record)
         window:add(record.key, record, error)

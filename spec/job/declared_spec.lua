@@ -29,7 +29,7 @@ local function minutes(fields)
     assert(db.sums:put(("%s@%d"):format(key, start), n))
   end
   local result = script(fields)
-  result.windows = { open = { size_ms = 1000, on_close = close } }
+  result.windows = { open = { size_ms = 1000, grace_ms = 0, on_close = close } }
   function result.on_record(r, db) db.open:add(r.key, r, count) end
   return result
 end
@@ -61,7 +61,9 @@ describe("a script that declares its state", function()
     local all = script {
       tables = { sums = {}, other = {}, lookup = { on_change = note("on_change", 4) } },
       windows = {
-        open = { size_ms = 10, on_close = note("on_close", 5), on_late = note("on_late", 4) },
+        open = {
+          size_ms = 10, grace_ms = 0, on_close = note("on_close", 5), on_late = note("on_late", 4),
+        },
       },
       on_record = function(r, db)
         db.open:add("k", r, count)
@@ -84,7 +86,8 @@ describe("a script that declares its state", function()
     visit(100, 950, 1000)
     assert(drain(script {
       windows = {
-        long = { size_ms = "1s", on_close = copy }, short = { size_ms = 100, on_close = add_up },
+        long = { size_ms = "1s", grace_ms = 0, on_close = copy },
+        short = { size_ms = 100, grace_ms = 0, on_close = add_up },
       },
       on_record = function(r, db)
         db.long:add(r.key, r, count)
@@ -236,7 +239,9 @@ describe("a script that declares its state", function()
         init = function(db, own)
           assert(db.sums:add("seed", 1) or db.sums:get "seed")
           total = tonumber(db.sums:get "total") or 0
-          window = assert(own:window("open", { size_ms = 1000, on_close = function() end }))
+          window = assert(own:window("open", {
+            size_ms = 1000, grace_ms = 0, on_close = function() end,
+          }))
         end,
         on_record = function(r, db)
           total = total + 1

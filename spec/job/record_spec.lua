@@ -226,7 +226,9 @@ describe("a job with tables", function()
       local window
       return {
         topics = { "t" }, exactly_once = true, checkpoint = false,
-        init = function(_, own) window = own:window("w", { size_ms = "1d", on_close = type }) end,
+        init = function(_, own)
+          window = own:window("w", { size_ms = "1d", grace_ms = 0, on_close = type })
+        end,
         on_record = function(r) window:add(r.key, r, function() return 1 end) end,
         on_done = function()
           for name in pairs(package.loaded) do print(name) end

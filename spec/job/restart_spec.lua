@@ -119,7 +119,9 @@ describe("a new run", function()
       return {
         group = "g", topics = { "t" }, exactly_once = true, checkpoint = false, commit_every = 100,
         init = function(_, store)
-          window = assert(store:window("w", { size_ms = "1h", on_close = function() end }))
+          window = assert(store:window("w", {
+            size_ms = "1h", grace_ms = 0, on_close = function() end,
+          }))
         end,
         on_record = function(record)
           window:add("k", record, function(n) return (n or 0) + 1 end)

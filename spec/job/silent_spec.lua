@@ -120,7 +120,7 @@ describe("a job", function()
         init = function(_, own)
           out = assert(own:topic("out", {}))
           window = assert(own:window("w", {
-            size_ms = 100, on_close = function(key, n) assert(out:append(key, n)) end,
+            size_ms = 100, grace_ms = 0, on_close = function(key, n) assert(out:append(key, n)) end,
           }))
         end,
         on_record = function(r)

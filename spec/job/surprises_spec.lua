@@ -68,7 +68,7 @@ describe("a job", function()
     visit(180)
     local function close(_, n) sums[#sums + 1] = n end
     assert(drain(plain {
-      windows = { open = { size_ms = "1h", on_close = close } },
+      windows = { open = { size_ms = "1h", grace_ms = 0, on_close = close } },
       on_record = function(r, db) db.open:add("k", r, function(n) return (n or 0) + 1 end) end,
     }))
     assert.same({ 60, 1 }, sums)

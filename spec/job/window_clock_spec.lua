@@ -24,7 +24,7 @@ describe("a window whose clock was ahead", function()
         local out = assert(own:topic("out", { retention_ms = -1 }))
         local late = assert(own:topic("late", { retention_ms = -1 }))
         local function minute(ms) return ("%d"):format(math.floor((ms - start) / MINUTE)) end
-        local all = { size_ms = MINUTE }
+        local all = { size_ms = MINUTE, grace_ms = 0 }
         function all.on_close(_, n, from) assert(out:append(minute(from), n)) end
         function all.on_late(record, _, why) assert(late:append(minute(record.timestamp), why)) end
         for name, value in pairs(options or {}) do all[name] = value end

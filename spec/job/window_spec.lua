@@ -11,7 +11,7 @@ local function job(options, more)
   return fixture.script({
     init = function(_, own)
       out = assert(own:topic("out", {}))
-      local all = { size_ms = 100 }
+      local all = { size_ms = 100, grace_ms = 0 }
       function all.on_close(key, value, start) assert(out:append(key .. start, value)) end
       for name, value in pairs(options or {}) do all[name] = value end
       window = assert(own:window("w", all))
@@ -327,11 +327,13 @@ describe("a window", function()
     assert(drain(job({}, { init = function(_, own)
       out = assert(own:topic("out", {}))
       local long = assert(own:window("long", {
-        size_ms = 1000, idle_ms = 0, on_close = function(key, n) assert(out:append(key, n)) end,
+        size_ms = 1000, grace_ms = 0, idle_ms = 0,
+        on_close = function(key, n) assert(out:append(key, n)) end,
       }))
-      window = assert(own:window("w", { size_ms = 100, idle_ms = 0, on_close = function(key, n, at)
-        long:add(key, { timestamp = at, value = n }, sum)
-      end }))
+      window = assert(own:window("w", {
+        size_ms = 100, grace_ms = 0, idle_ms = 0,
+        on_close = function(key, n, at) long:add(key, { timestamp = at, value = n }, sum) end,
+      }))
     end })))
     assert.equal("a=3", words "out")
   end)
@@ -340,6 +342,8 @@ describe("a window", function()
     fill "a100"
     assert.matches("exactly_once", support.raised(store.window, store, "w", {}))
     fails("script", "size_ms: a duration", job { size_ms = 0 })
+    local function without_grace(_, own) own:window("w", { size_ms = 100, on_close = sum }) end
+    fails("script", "grace_ms: required; set it", job({}, { init = without_grace }))
     fails("script", "must not exceed", job { step_ms = 101 })
     fails("script", "cannot be written", job { format = "registry" })
     local function forgetful(r) window:add(r.key, r, function() end) end

@@ -14,7 +14,7 @@ describe("a large value of a window", function()
     assert(fixture.drain(fixture.script {
       dead_letter = "dead",
       init = function(_, store)
-        window = assert(store:window("w", { size_ms = 100000, on_close = close }))
+        window = assert(store:window("w", { size_ms = 100000, grace_ms = 0, on_close = close }))
       end,
       on_record = function(record)
         if record.key == "end" then return window:add("end", record, function() return 0 end) end

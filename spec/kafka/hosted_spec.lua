@@ -100,7 +100,9 @@ local function counting_job(input, totals_name)
     group = real.fresh "job", topics = { input }, exactly_once = true, checkpoint = false,
     init = function(_, store)
       totals = assert(store:kv(totals_name))
-      assert(store:window(totals_name .. "-window", { size_ms = "1m", on_close = function() end }))
+      assert(store:window(totals_name .. "-window", {
+        size_ms = "1m", grace_ms = 0, on_close = function() end,
+      }))
     end,
     on_record = function(record) assert(totals:incr(record.key, 1, { init = 0 })) end,
   }

@@ -161,7 +161,9 @@ describe("store:kv on a cluster", function()
         function script.init(_, given)
           own = given
           window = kind == "with windows"
-            and assert(own:window(name .. "-windows", { size_ms = 1000, on_close = look_up }))
+            and assert(own:window(name .. "-windows", {
+              size_ms = 1000, grace_ms = 0, on_close = look_up,
+            }))
         end
         function script.on_record(record)
           if not window then return look_up() end

@@ -415,7 +415,9 @@ describe("three brokers", function()
       local script = { exactly_once = true, checkpoint = false, dead_letter = dead_letter }
       script.group, script.topics = group, { name }
       function script.init(_, own)
-        window = assert(own:window(group, { size_ms = 1000, on_close = function() end }))
+        window = assert(own:window(group, {
+          size_ms = 1000, grace_ms = 0, on_close = function() end,
+        }))
       end
       function script.on_record() -- A record from the future counts as late.
         window:add("k", { timestamp = 2 * sediment.now() }, function() return 1 end)

@@ -31,7 +31,7 @@ describe("a topic's kind", function()
     assert(job:wait() and job:close())
     job = assert(store:job {
       group = "w", topics = { "events" }, on_record = function() end,
-      windows = { minutes = { size_ms = "1m", on_close = function() end } },
+      windows = { minutes = { size_ms = "1m", grace_ms = 0, on_close = function() end } },
     })
     assert(job:wait() and job:close() and store:close())
     store = support.open(path, { readonly = true })

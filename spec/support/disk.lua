@@ -39,6 +39,16 @@ function disk.fixtures(kind)
   return names
 end
 
+--- Takes the upgrade step for a stored script whose window has no grace_ms.
+function disk.add_grace(path)
+  local file = assert(io.open(path))
+  local text = file:read "*a"
+  file:close()
+  if text:find "grace_ms" then return end
+  file = assert(io.open(path, "w"))
+  assert(file:write((text:gsub("size_ms =", "grace_ms = 0, size_ms ="))) and file:close())
+end
+
 function disk.log(base) return string.format("%020d.log", base) end
 
 --- Copies a folder as a crash would leave it, without the marks of who is alive.

@@ -29,7 +29,9 @@ function mirrored.script(topics, start, idle_ms)
   return {
     group = "minutes", topics = topics, order = "timestamp", idle_ms = 1,
     tables = { minute_counts = {} },
-    windows = { minutes = { size_ms = "1m", idle_ms = idle_ms, on_close = close, on_late = fail } },
+    windows = { minutes = {
+      size_ms = "1m", grace_ms = 0, idle_ms = idle_ms, on_close = close, on_late = fail,
+    } },
     on_record = function(record, db) db.minutes:add("all", record, count) end,
   }
 end

@@ -24,7 +24,7 @@ local function counting_job()
       local minutes = assert(store:topic "minutes")
       totals = assert(store:kv "totals")
       window = assert(store:window("open-minutes", {
-        size_ms = "1m",
+        size_ms = "1m", grace_ms = 0,
         on_close = function(key, total) assert(minutes:append(key, tostring(total))) end,
       }))
     end,

@@ -20,7 +20,7 @@ local function script(request)
     group = "shop", topics = { "shop_sales" }, schema = request.schema,
     commit_every = request.commit_every, on_reset = function() end,
     tables = { shop_totals = {}, shop_closed = {}, shop_prices = {}, shop_kept = { keep = true } },
-    windows = { shop_open = { size_ms = SIZE, on_close = close } },
+    windows = { shop_open = { size_ms = SIZE, grace_ms = 0, on_close = close } },
     on_record = function(record, db)
       assert(db.shop_totals:incr(record.key, tonumber(db.shop_prices:get "any"), { init = 0 }))
       db.shop_open:add(record.key, record, count)
