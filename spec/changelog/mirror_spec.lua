@@ -35,6 +35,8 @@ describe("a row mirror", function()
     return table.concat(sites.mirror(source, target, id, options).warnings, "\n")
   end
 
+  local function stop() return sites.stop(source, target, nil, { changelog = "debezium" }) end
+
   local function rows() return cases.rows_of(target.store, "t") end
 
   local function purge(site)
@@ -136,13 +138,14 @@ describe("a row mirror", function()
     assert.same({ ["1"] = row(1, "Bo", '"long"') }, rows())
   end)
 
-  it("warns for good once it has missed events, and deletes nothing", function()
+  it("warns for good once missed events are accepted, and deletes nothing", function()
     create { cleanup_policy = "compact,delete" }
     connector:put("c", 1, "Ana")
     mirror()
     connector:put("c", 2, "Bo")
     assert(source.topic:delete_records(2))
-    for _ = 1, 2 do assert.matches("may be incomplete", mirror()) end
+    assert.matches("may be incomplete", mirror { accept = stop() })
+    assert.matches("may be incomplete", mirror())
     assert.same({ ["1"] = row(1, "Ana") }, rows())
   end)
 
@@ -166,7 +169,7 @@ describe("a row mirror", function()
     assert(source.store:delete_topic "t")
     create {}
     connector:put("c", 3, "Cy")
-    assert.matches("without a snapshot", mirror())
+    assert.matches("without a snapshot", mirror { accept = stop() })
     assert.same({ ["1"] = row(1, "Ana"), ["2"] = row(2, "Bo"), ["3"] = row(3, "Cy") }, rows())
     connector:snapshot { 2, 3 }
     assert.equal("", mirror())

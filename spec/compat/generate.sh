@@ -54,3 +54,4 @@ done
 generate "gap-$version" write_crash_gap closed
 generate "bookkeeping-$version" write_amounts closed
 [ "$version" -le 5 ] || generate "statuses-$version" write_view_statuses closed
+[ "$version" -le 5 ] || generate "standby-$version" write_standby closed

@@ -102,7 +102,11 @@ return function(from_kind, to_kind, fresh)
     put(source, "a=1")
     once { source_id = "one" }
     put(source, "b=2")
-    once { source_id = "two" }
+    local stopped = start { source_id = "two" }
+    local _, message = stopped:wait(PATIENCE_MS)
+    stopped:close()
+    assert.matches("Use the source id 'one' again", message)
+    once { source_id = "two", accept = message:match "%-%-accept (%x+)" }
     once { source_id = "one" }
     local found = {}
     for _, key, _, _, headers in target():records() do

@@ -147,11 +147,11 @@ describe("a mirror", function()
       assert.equal("a=old b=old c=1", state(standby))
     end)
 
-    it("does not undo later writes under its new id, and warns", function()
+    it("does not undo later writes under its new id", function()
       local second = clone()
       put(edge, "a=new b-")
       send(edge, hub, "edge")
-      assert.matches("as 'edge', and now gets them again", send(second, hub, "second"))
+      sites.accept(second, hub, "second")
       assert.equal("a=new", state(hub))
     end)
 
@@ -207,11 +207,12 @@ describe("a mirror", function()
 
   it("warns when two compacted sources take turns under one id", function()
     local one, two, hub = sites.new(COMPACT), sites.new(COMPACT), sites.new()
+    local function accept(site) return table.concat(sites.accept(site, hub, "edge").warnings) end
     put(one, "a=1")
     put(two, "b=1")
     assert.equal("", send(one, hub, "edge"))
-    assert.matches("lacks keys that were mirrored", send(two, hub, "edge"))
-    assert.matches("taken this source id back", send(one, hub, "edge"))
+    assert.matches("lacks keys that were mirrored", accept(two))
+    assert.matches("taken this source id back", accept(one))
   end)
 
   it("sends a renewal again although the target has expired the earlier value", function()

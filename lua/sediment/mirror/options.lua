@@ -25,6 +25,7 @@ local options = {}
 ---@field target_topic string
 ---@field name string
 ---@field source_id? string
+---@field accept? string the code of a stop (progress/stops.lua)
 ---@field dead_letter? string
 ---@field changelog? "debezium"
 ---@field placeholder? string
@@ -44,7 +45,7 @@ local KNOWN = {
   source = true, target = true, topic = "string", target_topic = "string", source_id = "string",
   name = "string", dead_letter = "string", config = "table", linger_ms = "number",
   source_options = "table", target_options = "table", scheduler = true, changelog = "string",
-  registry = "table", placeholder = "string",
+  registry = "table", placeholder = "string", accept = "string",
 }
 
 local function reject(format, ...)
@@ -226,7 +227,7 @@ function options.take(given, host_scheduler)
     target_topic = given.target_topic or given.topic, dead_letter = given.dead_letter,
     name = given.name or given.source_id or "sediment-mirror",
     config = config_of(given, target_handle), changelog = given.changelog,
-    placeholder = given.placeholder,
+    placeholder = given.placeholder, accept = given.accept,
     registry = given.registry or source.options.registry or target.options.registry,
     linger_ms = given.linger_ms or LINGER_MS,
     state_dir = target.options.state_dir or source.options.state_dir,

@@ -14,6 +14,7 @@ local crash_points = require "sediment.base.crash_points"
 local dead_letters = require "sediment.mirror.target.dead_letters"
 local errors = require "sediment.base.errors"
 local resume = require "sediment.mirror.progress.resume"
+local stops = require "sediment.mirror.progress.stops"
 
 local must = errors.must
 
@@ -52,6 +53,7 @@ local REJECTIONS = {
 ---@field oldest_ms? integer its timestamp
 ---@field max_records integer in a chunk; it shrinks to find a rejected one
 ---@field notices string[] to log once the chunk is committed
+---@field stops sediment.mirror.stop[] that it has found, and not yet checked
 ---@field progress sediment.mirror.progress ahead of the target by the chunk
 ---@field saved_text string the progress of the last commit
 ---@field is_changed? boolean the progress must be saved even without records
@@ -75,7 +77,7 @@ Session.__index = Session
 function Session.new(context)
   local self = setmetatable(context, Session) --[[@as sediment.mirror.session]]
   self.chunk, self.records, self.notices = Chunk.new(), core.buffer(), {}
-  self.max_records, self.pause_ms = NO_LIMIT, 0
+  self.max_records, self.pause_ms, self.stops = NO_LIMIT, 0, {}
   self.source_check = SourceCheck.new(self)
   self.target_check = TargetCheck.new(self.target)
   self.sender = self.settings.changelog and RowSender.new(self) or RecordSender.new(self)
@@ -178,6 +180,7 @@ function Session:begin()
   self.progress, self.saved_ms = resume.progress(self, text), core.monotonic_ms()
   self.target.copied = Progress.copied(self.progress)
   self.sender:begin()
+  stops.check(self)
   self.saved_text = Progress.encode(self.progress)
   if self.saved_text ~= text then self:commit() end
   return true
@@ -185,7 +188,14 @@ end
 
 -- ---- reading ----
 
-local function skip_lost(self, p, log_start)
+local function fail_changed(self)
+  errors.fail("resync", "topic '%s' of the source has changed", self.source.log.name)
+end
+
+--- Moves the progress past the records that the source has deleted.
+---@param p integer
+---@param log_start integer
+function Session:skip_lost(p, log_start)
   local progress, source = self.progress, self.source
   local part = progress.partitions[p]
   if source.has_retention then
@@ -208,7 +218,8 @@ function Session:read(p, max_bytes)
   local read = self.source:read(p, part, self.ends[p + 1], self.records, max_records,
     math.min(max_bytes, READ_BYTES))
   if read.lost_until then
-    skip_lost(self, p, read.lost_until)
+    if self.rows then fail_changed(self) end -- The next session begins by checking for that.
+    self:skip_lost(p, read.lost_until)
     return nil
   end
   if read.is_unverified then Progress.doubt_source(self.progress) end
@@ -254,10 +265,6 @@ local function check_directory(self, log)
   must(done, message, code)
 end
 
-local function fail_changed(self)
-  errors.fail("resync", "topic '%s' of the source has changed", self.source.log.name)
-end
-
 local function refresh_if_due(self)
   local interval_ms, now = REFRESH_MS, core.monotonic_ms()
   if self.source.is_cluster and not self.is_awaited then
@@ -285,6 +292,7 @@ local function begin_pass(self)
   self.warn("hidden", self.hidden:warning())
   self.sender:begin_pass()
   if not self.source_check:is_unchanged(ends) then fail_changed(self) end
+  stops.check(self)
 
   if partitions[source.count - 1] then return end
   for p = 0, source.count - 1 do partitions[p] = partitions[p] or source:new_partition(p, 0) end

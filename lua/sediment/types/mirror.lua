@@ -14,6 +14,7 @@
 ---@field target_topic? string default: `topic`
 ---@field source_id? string lets many sources share the target topic
 ---@field name? string the mirror's group in a local source; default: `source_id`
+---@field accept? string the code in a stop's message; it accepts that one case
 ---@field dead_letter? string the target's topic for records that it rejects
 ---@field changelog? "debezium" turns change events into rows
 ---@field placeholder? string with `changelog`, the connector's unavailable.value.placeholder

@@ -36,6 +36,8 @@ function follow.define(command)
   command:option("--changelog", "Turn the change events of debezium into a topic of rows.")
     :argname("TOOL"):choices { "debezium" }
   placeholder.define(command)
+  command:option("--accept", "Accept the case that stopped a mirror, by the code in its message.")
+    :argname "CODE"
 end
 
 local function is_mirror(given) return given.follow or given.source_id or given.changelog end
@@ -44,7 +46,7 @@ local function is_mirror(given) return given.follow or given.source_id or given.
 ---@return boolean
 function follow.is_wanted(given)
   if is_mirror(given) then return true end
-  return (given.name or given.dead_letter or given.placeholder) ~= nil
+  return (given.name or given.dead_letter or given.placeholder or given.accept) ~= nil
 end
 
 local function settings_of(given, configs)
@@ -53,7 +55,7 @@ local function settings_of(given, configs)
     source = given.source, target = given.target, topic = given.topic, name = given.name,
     target_topic = given.target_topic, source_id = given.source_id, dead_letter = given.dead_letter,
     config = { replication = given.replication }, changelog = given.changelog,
-    registry = registry, placeholder = given.placeholder,
+    registry = registry, placeholder = given.placeholder, accept = given.accept,
     -- A target that only this command has open needs its maintenance.
     source_options = { background = false }, target_options = { background = given.follow == true },
   })
@@ -100,7 +102,8 @@ end
 function follow.execute(given, configs)
   if placeholder.problem(given) then return nil, placeholder.problem(given), "usage" end
   if not is_mirror(given) then
-    return nil, "--name and --dead-letter need --follow, --source-id or --changelog", "usage"
+    local options_need = given.accept and "--accept needs" or "--name and --dead-letter need"
+    return nil, options_need .. " --follow, --source-id or --changelog", "usage"
   end
   if given.group[1] then
     return nil, "--group cannot be used with --follow, --source-id or --changelog", "usage"

@@ -283,13 +283,13 @@ local function choose_pause(self, bytes, took_ms)
   return 1
 end
 
-local function run_step(self, is_awaited)
+local function run_step(self)
   local session = self.session --[[@as sediment.mirror.session]]
   local status = holds_windows(self) and self.status
   if self.waits_for_source then self.source:wait(self.scheduler, session.ends, IDLE_MS) end
   if not session.partition then self.passes = self.passes + 1 end
   if status and not session.partition then self.pass_ms = core.now(status.store) end
-  self.began_ms, session.is_awaited = core.monotonic_ms(), is_awaited
+  self.began_ms = core.monotonic_ms()
   local bytes, is_complete = session:step(self.chunk_bytes)
   local took_ms = core.monotonic_ms() - self.began_ms
   if bytes > 0 and took_ms < FAST_MS then self.connections:reset_timeouts() end
@@ -319,13 +319,14 @@ local function work(self, is_awaited)
     write_status(self, holds_windows(self)) -- A new target's status must precede its records.
   end
   local session = self.session --[[@as sediment.mirror.session]]
+  session.is_awaited = is_awaited
   if not session.progress and not session:begin() then return IDLE_MS end
 
   -- Steps between two polls of a wide topic keep the status fresh, and notice a caller that waits.
   local left_ms = session.stepped_ms + session.pause_ms - core.monotonic_ms()
   local is_between_polls = session.pause_ms > LONGEST_IDLE_MS and left_ms > 0
   if is_between_polls and not is_awaited then return session.pause_ms, left_ms end
-  return run_step(self, is_awaited)
+  return run_step(self)
 end
 
 -- ---- failures ----

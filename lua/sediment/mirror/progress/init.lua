@@ -24,6 +24,7 @@ local Progress = {}
 ---@field partitions table<integer, sediment.mirror.partition> by number
 ---@field topic string of the source
 ---@field id string the topic id of a local source, or else its cluster's id
+---@field store_id? string of the source's store or cluster
 ---@field source_topic_id? string of a source on a cluster, if librdkafka reports it
 ---@field origin? string the backup that the source was restored from
 ---@field target_id? string the topic id of a local target
@@ -42,6 +43,7 @@ local Progress = {}
 ---@field mutual? integer 1 if the target is mirrored back to the source
 ---@field rows? integer the target's partitions; this and the rest are for a row mirror (rows/)
 ---@field lacks? "events"|"snapshot" why the source does not have every row
+---@field needs_snapshot? integer 1 until a recreated source has shown one (snapshot_check.lua)
 ---@field truncated? string the position of the newest truncation
 ---@field table? string see rows/table_info.lua
 ---@field columns? string of the key
@@ -60,7 +62,7 @@ local FIELDS = {
   "topic", "id", "origin", "target_id", "records", "lost", "rejected", "reconcile", "recreated_ms",
   "clusters", "copied", "mutual", "doubt_ms", "old_target", "rows", "lacks", "truncated", "table",
   "columns", "shape", "moves", "skipped", "path", "source_topic_id", "target_topic_id",
-  "target_position", "target_partition", "target_bytes",
+  "target_position", "target_partition", "target_bytes", "store_id", "needs_snapshot",
 }
 local PARTITION_FIELDS = {
   "offset", "checked", "read_ms", "position", "old_first_digest", "old_last", "old_last_digest",
@@ -75,7 +77,7 @@ local IS_NUMBER = {
   records = true, lost = true, rejected = true, recreated_ms = true, mutual = true, doubt_ms = true,
   rows = true, moves = true, target_partition = true, target_bytes = true, offset = true,
   checked = true, read_ms = true, old_last = true, sent = true, replay_end = true, gap = true,
-  gap_end = true, last_ms = true, doubt_end = true, doubt_last_ms = true,
+  gap_end = true, last_ms = true, doubt_end = true, doubt_last_ms = true, needs_snapshot = true,
 }
 
 -- `derived` has the fields that are not saved as they are in `values`.

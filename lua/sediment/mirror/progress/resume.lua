@@ -5,8 +5,9 @@ local core = require "sediment.core"
 local errors = require "sediment.base.errors"
 local existing_copies = require "sediment.mirror.progress.existing_copies"
 local legacy = require "sediment.mirror.progress.legacy"
-local mirror_status = require "sediment.admin.monitoring.mirror_status"
 local origins = require "sediment.mirror.sharing.origins"
+local other_senders = require "sediment.mirror.progress.other_senders"
+local stops = require "sediment.mirror.progress.stops"
 
 local resume = {}
 
@@ -34,8 +35,8 @@ local FORWARDED_TWICE = "topic '%s' of the source was replaced, and holds record
   .. "those that were mirrored before arrive twice"
 local SHARED_ID = "an earlier source has taken this source id back. If both are in use, give each "
   .. "an id of its own: they delete each other's keys"
-local SENT_BEFORE = "the target already has this source's records, %s, and now gets them again. "
-  .. "Keys that the source has deleted since may remain there"
+local SENT_BEFORE = "the target already has this source's records, with its id, and now gets them "
+  .. "again. Keys that the source has deleted since may remain there"
 local TRUNCATED = "topic '%s' of the target has lost records that were mirrored, at least %.0f; %s"
 -- For the verdicts of source_check.lua after which the mirror continues.
 local SOURCE_WARNINGS = {
@@ -55,6 +56,7 @@ local function path_digest(source) return core.digest("", { { key = source.log.w
 local function save_identities(session, progress)
   local source, target = session.source, session.target
   progress.id, progress.origin, progress.target_id = source.id, source.origin, target.local_id
+  progress.store_id = source.store_id
   progress.source_topic_id = source.is_cluster and source.topic_id or nil
   progress.target_topic_id = target.is_cluster and target.topic_id or nil
   progress.path = session.rows and path_digest(source)
@@ -74,10 +76,13 @@ local function start_rows(session, progress, old)
   local is_same_target = old.target_id == progress.target_id
   progress.rows = is_same_target and old.rows or session.target.log:count()
   if old.id == progress.id then
-    progress.columns = old.columns
+    progress.columns, progress.needs_snapshot = old.columns, old.needs_snapshot
     if old.lacks == "snapshot" then progress.lacks = "snapshot" end
   end
-  if starts_late(progress) then progress.lacks = "events" end
+  if not starts_late(progress) then return end
+  progress.lacks = "events"
+  local is_known = old.lacks == "events" and is_same_target and session.source:has_id_of(old)
+  if not is_known then stops.note(session, "events", "start") end
 end
 
 local function from_start(session, old)
@@ -127,6 +132,7 @@ function resume.after_rollback(session, old)
   progress.target_position = old.target_position
   progress.target_partition, progress.target_bytes = old.target_partition, old.target_bytes
   if is_table(session) then progress.recreated_ms = core.wall_ms() end
+  if session.rows and progress.lacks ~= "events" then progress.needs_snapshot = 1 end
 
   local is_local_stream = not is_table(session) and not source.is_cluster
   if origins.is_mutual(session, progress) then
@@ -139,15 +145,6 @@ end
 
 -- ---- a target without this mirror's records ----
 
--- Whether another mirror has sent records of this very source.
-local function has_sent_source(session, other)
-  local source = session.source
-  if other.records == 0 or other.id ~= source.id or other.topic ~= source.log.name then
-    return false
-  end
-  return session.source_check:compare(other) == "same"
-end
-
 -- A mirror without an id would delete the keys of this one, or has already sent its records.
 local function is_taken(session)
   local target = session.target
@@ -155,36 +152,20 @@ local function is_taken(session)
   local text = target.progress_topic:get("", Target.key_of(target.name))
   if not text then return false end
   if target:is_compacted() then return true end
-  local other = Progress.decode(text)
-  if other.target_id ~= target.local_id or session.target_check:has_new_id(other) then
-    return false
-  end
-  return has_sent_source(session, other)
+  return other_senders.has_sent(session, Progress.decode(text))
 end
 
--- Returns how the source's records have reached the target before, as far as that is cheap to tell.
-local function find_former_route(session)
-  local source, target = session.source, session.target
-  if not source.is_cluster then
-    -- A clone has its original's status, and so has a source whose id was changed.
-    local peer = mirror_status.peer(target.log.where, target.name)
-    for id, status in pairs(origins.statuses(source.log, "source", peer)) do
-      if id ~= target.source_id and status.records > 0 then return ("as '%s'"):format(id) end
-    end
-  end
-  if target.is_cluster then return nil end
-  for id, other in pairs(origins.writers(target.log)) do
-    if id ~= target.source_id and has_sent_source(session, other) then
-      return ("as '%s'"):format(id)
-    end
-  end
-  return session.target_check:has_own_record() and "with its id" or nil
+-- Each of the next two returns whether the target has received the source's records before.
+local function stop_if_sent_by_other(session)
+  local id = session.target.source_id and other_senders.find(session)
+  if id then stops.note(session, "sent", id) end
+  return id ~= nil
 end
 
-local function warn_if_sent_before(session)
-  local route = find_former_route(session)
-  if route then session.warn("renamed", SENT_BEFORE:format(route)) end
-  return route ~= nil
+local function warn_if_sent_without_progress(session)
+  local was_sent = not session.target.is_cluster and session.target_check:has_own_record()
+  if was_sent then session.warn("resent", SENT_BEFORE) end
+  return was_sent
 end
 
 -- Also returns whether the target is a copy or a backup of the source.
@@ -192,12 +173,14 @@ local function first_progress(session, old)
   local target, progress = session.target, from_start(session, old)
   if target:is_empty() then return progress, false end
   if is_taken(session) then fail("exists", TAKEN, target.name) end
+  local was_sent = not old and stop_if_sent_by_other(session)
   if not session.rows and existing_copies.continue_copy(session, progress) then
+    if was_sent then protect_other_writers(session, progress) end
     return progress, true
   end
   if not target.source_id then fail("exists", NOT_EMPTY, target.name) end
   if session.rows then
-    if not old then warn_if_sent_before(session) end
+    if not old then warn_if_sent_without_progress(session) end
     return progress, false
   end
 
@@ -205,7 +188,7 @@ local function first_progress(session, old)
   local is_backup = existing_copies.skip_common_prefix(session, progress)
   existing_copies.skip_copy_of_target(session, progress)
   local is_new_mirror = not old and not is_backup
-  local was_sent = is_new_mirror and warn_if_sent_before(session)
+  was_sent = was_sent or is_new_mirror and warn_if_sent_without_progress(session)
   if is_backup or was_sent or session.sent_before > 0 then
     protect_other_writers(session, progress)
   end
@@ -271,7 +254,7 @@ local function repair_losses(session, progress)
     return progress
   end
   if is_table(session) then
-    session.notify(TRUNCATED:format(target.name, lost, "sending all keys again"))
+    table.insert(session.notices, TRUNCATED:format(target.name, lost, "sending all keys again"))
     return resume.again(session, progress)
   end
   if session.target_check:has_lost_all() then return nil end
@@ -315,7 +298,7 @@ local function after_source_change(session, progress, verdict)
     local earlier = swap_with_earlier_source(session, progress)
     if earlier then return earlier end
   end
-  session.notify(REPLACED:format(source.log.name))
+  table.insert(session.notices, REPLACED:format(source.log.name))
   return resume.after_rollback(session, progress)
 end
 
@@ -334,6 +317,25 @@ local function check_source(session, progress)
   return progress
 end
 
+-- Whether following the source could delete keys that came from the store of the progress. A store
+-- that continues the same log cannot: an import, or a restore from a tier that had every record.
+local function endangers_keys(session, progress)
+  local source = session.source
+  local has_sent = progress.records > 0 or progress.copied ~= nil
+  if not (is_table(session) and has_sent) or session.target:is_empty() then return false end
+  if origins.is_mutual(session, progress) then return false end -- The other site retains them.
+  local verdict = session.source_check:compare(progress)
+  if source.id == progress.id then return verdict ~= "same" end
+  return verdict == "replaced"
+end
+
+-- A progress without a store id adopts the present source.
+local function stop_if_other_store(session, progress)
+  local is_other_store = progress.store_id and progress.store_id ~= session.source.store_id
+  if not (is_other_store and endangers_keys(session, progress)) then return end
+  stops.note(session, "store", ("%s %.0f"):format(progress.store_id, progress.records))
+end
+
 local function check_same_mirror(session, progress)
   local name = session.target.name
   if progress.topic ~= session.source.log.name then
@@ -346,13 +348,14 @@ local function check_same_mirror(session, progress)
   end
 end
 
---- Returns the progress to go on from. It may add records to the session's chunk.
+--- Returns the progress to go on from. It may add records to the session's chunk, and note stops.
 ---@param session sediment.mirror.session
 ---@param text? string the progress in the target
 ---@return sediment.mirror.progress
 function resume.progress(session, text)
   if not text then return without_progress(session) end
   local progress = Progress.decode(text)
+  stop_if_other_store(session, progress)
   if is_target_new(session, progress) then return after_target_deletion(session, progress) end
   check_same_mirror(session, progress)
 

@@ -9,6 +9,7 @@ local record_size = require "sediment.topic.record_size"
 local records_reconcile = require "sediment.mirror.records.reconcile"
 local resume = require "sediment.mirror.progress.resume"
 local script_deletions = require "sediment.mirror.progress.script_deletions"
+local stops = require "sediment.mirror.progress.stops"
 
 local reconcile = {}
 
@@ -177,8 +178,9 @@ function reconcile.run(session)
   local in_target, by_script = read_target(session)
   local compares_values = progress.reconcile == "values" and progress.rejected == 0
   if compares_values and lacks_row(session, found.latest, in_target, by_script) then
-    session.notify "the rows differ from the source; mirroring the source from its start"
     session.progress = resume.again(session, progress)
+    stops.check(session)
+    session.notify "the rows differ from the source; mirroring the source from its start"
     session:commit()
     return false
   end

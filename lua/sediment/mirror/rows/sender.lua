@@ -2,6 +2,8 @@
 local Rows = require "sediment.mirror.rows"
 local check = require "sediment.base.check"
 local reconcile = require "sediment.mirror.rows.reconcile"
+local snapshot_check = require "sediment.mirror.rows.snapshot_check"
+local stops = require "sediment.mirror.progress.stops"
 
 ---@class sediment.mirror.rows.sender
 ---@field session sediment.mirror.session
@@ -16,9 +18,33 @@ function Sender.new(session)
   return setmetatable({ session = session, rows = session.rows }, Sender)
 end
 
-function Sender:begin() self.rows:check_target() end
+-- Notes a stop if the source has deleted events that were not mirrored.
+local function skip_lost_events(session)
+  local progress, source = session.progress, session.source
+  local offsets, has_lost = {}, false
+  for p = 0, source.count - 1 do
+    local part, log_start = progress.partitions[p], source.log:earliest(p)
+    offsets[p + 1] = ("%.0f"):format(part and part.offset or 0)
+    if part and log_start > part.offset then
+      session:skip_lost(p, log_start)
+      has_lost = true
+    end
+  end
+  if not has_lost then return end
+  progress.lacks, progress.needs_snapshot = "events", nil
+  stops.note(session, "events", table.concat(offsets, ","))
+end
 
-function Sender:begin_pass() self.rows:check_target() end
+function Sender:begin()
+  self.rows:check_target()
+  skip_lost_events(self.session)
+  snapshot_check.run(self.session)
+end
+
+function Sender:begin_pass()
+  self.rows:check_target()
+  snapshot_check.run(self.session)
+end
 
 --- It can stop within the records that were read, whose rest is then read again.
 ---@param p integer
@@ -30,8 +56,7 @@ function Sender:add(p, max_bytes)
   local part, was_changed = progress.partitions[p], session.is_changed
   local before = check.copy_with(part, "offset", part.offset)
   local bytes, is_at_end = session:read(p, max_bytes)
-  if not bytes then progress.lacks = "events" end
-  if not bytes or #records == 0 then return is_at_end end
+  if #records == 0 then return is_at_end end
 
   session:note_first_record(p)
   local taken, needed = self.rows:add(p, records, before.offset)

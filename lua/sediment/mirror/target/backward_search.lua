@@ -71,4 +71,12 @@ function BackwardSearch:get(key)
   return self.values[key] or nil
 end
 
+--- Returns the last value of every key that has the prefix; false for a tombstone.
+---@return table<string, string|false>
+function BackwardSearch:all()
+  local log_start = must(self.topic:earliest(0))
+  while self.unread_end > log_start do read_window(self, window_start(self, log_start)) end
+  return self.values
+end
+
 return BackwardSearch

@@ -90,13 +90,27 @@ local function search_before(self, offset)
   return BackwardSearch.new(self.topic, self.target.is_cluster, self.target.name .. "/", offset)
 end
 
+local function search_of(self)
+  return self.search or search_before(self, must(self.topic:latest(0)))
+end
+
 --- Returns the last value of a key; on a cluster, the last before the claim.
 ---@param suffix string
 ---@param key? string instead of this mirror's, of the same topic
 ---@return string?
 function ProgressTopic:get(suffix, key)
-  local search = self.search or search_before(self, must(self.topic:latest(0)))
-  return search:get((key or self.target.key) .. suffix)
+  return search_of(self):get((key or self.target.key) .. suffix)
+end
+
+--- Returns the last progress of the topic's other mirrors, by source id.
+---@return table<string, string>
+function ProgressTopic:others()
+  local texts = {}
+  for key, text in pairs(search_of(self):all()) do
+    local id = key:match "^[^/]*/([^/]*)$"
+    if id and text and key ~= self.target.key then texts[id] = text end
+  end
+  return texts
 end
 
 --- A producer is also fenced when its transaction times out, so the claims tell whether a successor
