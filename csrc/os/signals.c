@@ -98,6 +98,30 @@ int sdm_fallocate(int fd, off_t from, off_t size) {
   return (int)unblock(&g, fallocate(fd, 0, from, size));
 }
 
+/* ---- streams ---- */
+
+int sdm_without_write_signals(int (*operation)(FILE *, void *), FILE *stream, void *context) {
+  sigset_t ours, before, pending;
+  sigemptyset(&ours);
+  sigemptyset(&pending);
+  sigaddset(&ours, SIGPIPE);
+  sigaddset(&ours, SIGXFSZ);
+  pthread_sigmask(SIG_BLOCK, &ours, &before);
+  if (sigismember(&before, SIGPIPE) || sigismember(&before, SIGXFSZ)) sigpending(&pending);
+
+  int error = operation(stream, context);
+
+  /* A signal that was already pending is the host's. */
+  int raised = error == EPIPE ? SIGPIPE : SIGXFSZ;
+  if ((error == EPIPE || error == EFBIG) && !sigismember(&pending, raised)) {
+    sigemptyset(&ours);
+    sigaddset(&ours, raised);
+    sigtimedwait(&ours, NULL, &(struct timespec){0});
+  }
+  pthread_sigmask(SIG_SETMASK, &before, NULL);
+  return error;
+}
+
 /* ---- SIGBUS ---- */
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;

@@ -3,6 +3,7 @@
 #define SDM_OS_SIGNALS_H
 
 #include <stdbool.h>
+#include <stdio.h>
 #include <sys/types.h>
 
 /* From now on SIGINT ends the process, whoever catches it: the lua program does, and makes an error of it. If it is ignored it stays so.
@@ -21,6 +22,10 @@ int sdm_caught_signal(void);              /* the number of the first that came; 
 ssize_t sdm_pwrite(int fd, const void *bytes, size_t size, off_t position);
 int sdm_ftruncate(int fd, off_t size);
 int sdm_fallocate(int fd, off_t from, off_t size);
+
+/* Calls `operation`, which writes to the stream and returns 0 or an errno. The host receives no
+** SIGPIPE or SIGXFSZ from it. */
+int sdm_without_write_signals(int (*operation)(FILE *, void *), FILE *stream, void *context);
 
 /* Runs in the signal handler. Returns whether it has resolved the fault at `address`. */
 typedef bool sdm_fault_handler(char *address);

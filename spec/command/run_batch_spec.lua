@@ -51,7 +51,7 @@ describe("sediment run with on_batch", function()
     ["a close"] = "local f = io.open('/dev/full', 'w') f:write 'x' io.close(f)",
     ["a line"] = "local f = io.open('/dev/full', 'w') f:setvbuf 'line' f:write('x', '\\n')",
     ["a closed pipe"] = "local f = io.popen('true', 'w') f:write(LARGE) f:close()",
-    ["a command"] = not jit and "io.popen('exit 3', 'w'):close()" or nil,
+    ["a command"] = "io.popen('exit 3', 'w'):close()",
     ["a closed variable"] = _VERSION >= "Lua 5.4" and "local f <close> = io.popen('exit 3', 'w')"
       or nil,
   }

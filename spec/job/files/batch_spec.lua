@@ -36,7 +36,9 @@ describe("a script file of store:job with on_batch", function()
     end]]
     await_retry(start(write("OUT = setmetatable({}, { __mode = 'k' })", leaking)))
     local open = 0
-    for file in pairs(rawget(_G, "OUT")) do open = open + (io.type(file) == "file" and 1 or 0) end
+    for file in pairs(rawget(_G, "OUT")) do
+      if tostring(file) ~= "file (closed)" then open = open + 1 end
+    end
     assert.is_true(open <= 3, open) -- LuaJIT can keep the last ones in a stack slot or a trace.
   end)
 
@@ -81,10 +83,8 @@ describe("a script file of store:job with on_batch", function()
   if _VERSION >= "Lua 5.4" then
     ignoring["a closed variable"] = "local f <close> = io.open(PATH, 'a') f:write(text)"
   end
-  if not jit then
-    ignoring["a command"] = [[local f = io.popen('cat 2> /dev/null >> ' .. PATH, 'w')
-      f:write(text) f:close()]]
-  end
+  ignoring["a command"] = [[local f = io.popen('cat 2> /dev/null >> ' .. PATH, 'w')
+    f:write(text) f:close()]]
   for title, code in pairs(ignoring) do
     it("has only one call of on_batch fail if it ignores the failure of " .. title, function()
       fill_disk()
@@ -98,10 +98,23 @@ describe("a script file of store:job with on_batch", function()
     end)
   end
 
-  it("leaves its files as they were after a call of on_batch", function()
-    assert(start(write("OUT = io.open(PATH, 'a')", "on_batch = function() end")):wait())
-    local file = rawget(_G, "OUT")
-    assert.equal(getmetatable(io.stdout), getmetatable(file))
-    assert.same({ true, "closed file" }, { file:close(), io.type(file) })
+  it('sends the batch again although a file stays open in the mode "w"', function()
+    fill_disk()
+    local job = start(write("local log = io.open(PATH .. '.log', 'w')", [[
+      on_batch = function(records) io.open(PATH, 'a'):write(#records):close() log:write '.' end]]))
+    await_retry(job)
+    free_disk()
+    assert(job:wait(60000))
+    assert.same({ "3", 3 }, { exported(), committed() })
   end)
+
+  for ending, command in pairs { ["exit 7"] = "exit 7", ["signal 9"] = "kill -9 $$" } do
+    for _, mode in ipairs { "r", "w" } do
+      it(("fails a batch whose command of the mode %s ends with %s"):format(mode, ending), function()
+        local on_batch = ("on_batch = function() io.popen(%q, %q):close() end"):format(command, mode)
+        assert.matches("has ended with " .. ending, await_retry(start(write("", on_batch))))
+        assert.equal(0, committed())
+      end)
+    end
+  end
 end)

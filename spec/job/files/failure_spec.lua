@@ -1,328 +1,174 @@
--- Output of a job's script that is lost, and the failures of the script's own calls.
+-- A job of store:job whose script's file fails outside `on_batch`.
 local disk = require "disk"
 local fixture = require "job.files.fixture"
-local scripts = require "scripts"
-local sediment = require "sediment"
 
-local EXPORT, committed = fixture.EXPORT, fixture.committed
-local create_fifo, exported = fixture.create_fifo, fixture.exported
-local fill_disk, free_disk = fixture.fill_disk, fixture.free_disk
+local EXPORT, await_retry, committed = fixture.EXPORT, fixture.await_retry, fixture.committed
+local exported, fill_disk, free_disk = fixture.exported, fixture.fill_disk, fixture.free_disk
 local start, write = fixture.start, fixture.write
 
-describe("a script file of store:job whose output fails", function()
-  local input, directory
+local APPENDING = "local out = io.open(PATH, 'a')"
 
-  before_each(function()
-    fixture.begin()
-    input, directory = fixture.input, fixture.directory
-  end)
+describe("a script file of store:job whose output fails", function()
+  local store, input
+
+  before_each(function() store, input = fixture.begin() end)
   after_each(fixture.cleanup)
 
-  -- The disk fills after the job has checked it, so the second record drops the first one's output.
-  local FILL = 'if r.offset == 1 then require("sediment.core").reopen_stream(out, "/dev/full") end'
-  local DROPPING = "on_record = function(r) " .. FILL ..
-    " %s(out:write(r.value:rep(r.offset == 1 and 9000 or 1))) end"
-
-  for _, mode in ipairs { "a", "w" } do
-    it("keeps its state if it ignores a write that drops a buffer of the mode " .. mode, function()
-      local counting = "commit_every = 1000, init = function() OUT = (OUT or 0) + 1 end, "
-      local opening = ("local out = io.open(PATH, '%s')"):format(mode)
-      local stats = assert(fixture.drain(write(opening, counting .. DROPPING:format "type")))
-      assert.same({ 3, 1, "3" }, { committed(), rawget(_G, "OUT"), exported() })
-      assert.matches("the job commits its record", stats.warnings[1])
-    end)
+  local function dead_letters()
+    local topic = store:topic "dead"
+    return topic and topic:latest() or 0
   end
 
-  it("keeps its state if a transient error follows such a write", function()
-    local top_level = [[local out = io.open(PATH, 'w') OUT = (OUT or 0) + 1
-      local function reject(is_written)
-        if not is_written then error(require("sediment.base.transient").note "a full store") end
-      end]]
-    local fields = "on_record = function(r) if has_failed then return end " .. FILL ..
-      " has_failed = r.offset == 1 reject(out:write(r.value:rep(has_failed and 9000 or 1))) end"
-    assert(fixture.drain(write("local has_failed " .. top_level, fields)))
-    assert.same({ 3, 1 }, { committed(), rawget(_G, "OUT") })
-  end)
-
-  for _, check in ipairs { "assert", "require_success" } do
-    it("appends the earlier output if a write in " .. check .. " makes a dead letter", function()
-      local top_level = [[local out = io.open(PATH, 'a') OUT = (OUT or 0) + 1
-        local function require_success(is_written) assert(is_written, "no export") end]]
-      local path = write(top_level, "dead_letter = 'dead', " .. DROPPING:format(check))
-      assert.equal(1, assert(fixture.drain(path)).dead_letters)
-      assert.same({ 3, 1, "13" }, { committed(), rawget(_G, "OUT"), exported() })
-    end)
-  end
-
-  it("loses nothing if its popen drops a buffer", function()
-    local calls = " assert(out:write(r.value)) io.popen('true'):close() end"
-    local export = "on_record = function(r) " .. FILL .. calls
-    assert(fixture.drain(write("local out = io.open(PATH, 'a')", export)))
-    assert.same({ 3, "123" }, { committed(), exported() })
-  end)
-
-  it("warns if a module's popen drops a buffer", function()
-    local calls = " _G.io.popen('true'):close() assert(out:write(r.value)) end"
-    local export = "on_record = function(r) " .. FILL .. calls
-    local stats = assert(fixture.drain(write("local out = io.open(PATH, 'a')", export)))
-    assert.matches("the job commits its record", stats.warnings[1])
-  end)
-
-  it("restores the output of several records after a failed assertion", function()
-    for n = 4, 6 do assert(input:append(nil, tostring(n))) end
-    local export = "dead_letter = 'dead', on_record = function(r) " .. FILL:gsub("== 1", "== 4") ..
-      " if r.offset == 4 then assert(out:flush()) end out:write(r.value) end"
-    assert(fixture.drain(write("local out = io.open(PATH, 'a')", export)))
-    assert.equal("12346", exported())
-  end)
-
-  it("is stopped after a loss if it has a command that a new run would start again", function()
-    local top_level = "local out = io.open(PATH, 'a') OUT = io.popen('cat', 'w')"
-    local rotate = "dead_letter = 'dead', on_record = function(r) " .. FILL ..
-      " out:write(r.value) if r.offset == 1 then assert(out:close()) end end"
-    fixture.fails("io", "would retry", write(top_level, rotate))
+  local function resumes(job, expected)
+    assert.matches("No space left.*nothing is committed", await_retry(job))
     assert.equal(0, committed())
-    rawget(_G, "OUT"):close()
-  end)
-
-  for title, fields in pairs { ["without state"] = "", ["with tables"] = "tables = { n = {} }," } do
-    it("has a job " .. title .. " continue if it ignores a write that drops a buffer", function()
-      local path = write("local out = io.open(PATH, 'w')", fields .. DROPPING:format "type")
-      local stats = assert(fixture.drain(path))
-      assert.same({ 3, "3" }, { committed(), exported() })
-      assert.matches("the job commits its record", stats.warnings[1])
-    end)
-
-    it("has a job " .. title .. " continue if that write was to a line buffer", function()
-      local opening = "local out = io.open(PATH, 'w') out:setvbuf 'line'"
-      assert(fixture.drain(write(opening, fields .. DROPPING:format "type")))
-      assert.equal(3, committed())
-    end)
-
-    it("has a job " .. title .. " continue if that record has another error", function()
-      local top_level = [[local out = io.open(PATH, 'w')
-        local function reject(is_written) assert(is_written, "a bad record") end]]
-      local rejecting = fields .. "dead_letter = 'dead', " .. DROPPING:format "reject"
-      assert.equal(1, assert(fixture.drain(write(top_level, rejecting))).dead_letters)
-    end)
-
-    it("has a job " .. title .. " commit nothing if that write makes a dead letter", function()
-      local asserting = fields .. "dead_letter = 'dead', " .. DROPPING:format "assert"
-      fixture.fails("io", "would retry", write("local out = io.open(PATH, 'w')", asserting))
-      assert.equal(0, committed())
-    end)
+    free_disk()
+    assert(job:wait(60000))
+    assert.same({ expected or "123", 3, 0 }, { exported(), committed(), dead_letters() })
   end
 
-  -- Appends three more records once the script's command has ended. Returns the result of job:wait,
-  -- the commit, and the number of warnings. `signal` is "default" or "ignore", for SIGPIPE.
-  local function outlive_command(fields, signal)
-    create_fifo() -- The command opens it once it has closed its input.
-    local opening = "local out = io.popen('head -c 3 > /dev/null; exec <&- > ' .. PATH, 'w')"
-    disk.write(directory .. "host.lua", ([[local store = assert(require("sediment").open %q)
-      local job = assert(store:job %q)
-      assert(job:wait())
-      io.open(%q):read "*a"
-      for _ = 1, 3 do assert(store:topic "t":append(nil, "x")) end
-      print(job:wait(), store:group "g".offsets.t[0].offset, #job:stats().warnings)
-      io.flush()]]):format(fixture.path, write(opening, fields), directory .. "out"))
-    local command = "(env --%s-signal=PIPE %s '%shost.lua'; true) 2> /dev/null"
-    local output = scripts.shell(command:format(signal, disk.lua(), directory))
-    return (output:gsub("\t", " "):gsub("\n", ""))
-  end
-
-  it("continues with a warning and without SIGPIPE once its command has ended", function()
-    assert.equal("true 6 1", outlive_command("tables = { n = {} }, " .. EXPORT, "default"))
-  end)
-
-  for title, fields in pairs {
-    ["a line buffer"] = "on_record = function(r) out:setvbuf 'line' out:write(r.value, '\\n') end",
-    ["dead letters"] = [[dead_letter = "dead", on_record = function(r)
-      out:write(r.value:rep(r.offset == 4 and 9000 or 1)) assert(r.offset ~= 4) end]],
-  } do
-    it("continues once its command has ended, with " .. title, function()
-      assert.matches("^true 6 ", outlive_command(fields, "ignore"))
-    end)
-  end
-
-  for place, fields in pairs {
-    on_record = "on_record = function(r) out:write(r.value) assert(out:flush()) end",
-    on_commit = EXPORT .. ", on_commit = function() assert(out:flush()) end",
-  } do
-    it("learns from its own flush in " .. place .. " that its command has ended", function()
-      assert.equal("nil 3 0", outlive_command(fields, "ignore"))
-    end)
-  end
-
-  -- LuaJIT compiles the function, and compiled code does not see that its write has failed.
-  for title, script in pairs {
-    ["in a hot loop"] = {},
-    ["with tables"] = { fields = "tables = { n = {} }," },
-    ["with dead letters"] = { fields = "dead_letter = 'dead'," },
-    ["with a line buffer"] = { top_level = "out:setvbuf 'line'" },
-  } do
-    it("commits no record whose output a failed write has dropped, " .. title, function()
-      for n = 4, 900 do assert(input:append(nil, ("%020d"):format(n))) end
+  local failing = {
+    ["the job's flush"] = "out:write(r.value)",
+    ["an ignored write"] = "out:setvbuf 'no' out:write(r.value)",
+    ["an asserted write"] = "out:setvbuf 'no' assert(out:write(r.value))",
+    ["a line"] = "out:setvbuf 'line' out:write(r.value) out:write '\\n'",
+    ["a handled flush"] = "out:write(r.value) pcall(function() assert(out:flush()) end)",
+    ["an asserted flush"] = "assert(out:write(r.value):flush())",
+    ["an ignored close"] = "local f = io.open(PATH, 'a') f:write(r.value) f:close()",
+    ["an asserted close"] = "local f = io.open(PATH, 'a') f:write(r.value) assert(io.close(f))",
+    ["a returned close"] = "return io.open(PATH, 'a'):write(r.value):close()",
+    ["a dropped file"] = "io.open(PATH, 'a'):write(r.value) collectgarbage()",
+    ["a seek"] = "out:write(r.value) out:seek 'end'",
+    ["a read"] = "local f = io.open(PATH, 'a+') f:write(r.value) f:read(1) f:close()",
+    ["io.popen's flush"] = "out:write(r.value) io.popen 'true':close()",
+    ["the default output"] = "io.output(out) io.write(r.value) io.flush() io.output(io.stdout)",
+    ['a closed file of the mode "w"'] = "local f = io.open(PATH, r.offset == 0 and 'w' or 'a') " ..
+      "f:write(r.value) assert(f:close())",
+    ['a dropped file of the mode "w"'] = "local f = io.open(PATH, r.offset == 0 and 'w' or 'a') " ..
+      "assert(f:write(r.value):flush())",
+    ["a closed variable"] = _VERSION >= "Lua 5.4" and
+      "local f <close> = io.open(PATH, 'a') f:write(r.value)" or nil,
+  }
+  for title, body in pairs(failing) do
+    it("resumes from its last commit, without a dead letter, after " .. title, function()
       fill_disk()
-      local export = "on_record = function(r) assert(out:write(r.value, '\\n')) end"
-      local top_level = "local out = io.open(PATH, 'a') " .. (script.top_level or "")
-      local job = start(write(top_level, (script.fields or "") .. export))
-      repeat job:run(5) until job:stats().error
-      assert.equal(0, committed())
-      free_disk()
-      local is_done = job:wait(60000)
-      job:close()
-      local line_count = select(2, exported():gsub("\n", ""))
-      assert.is_true(line_count >= committed())
-      assert.is_true(is_done and committed() == 900)
+      local fields = ("dead_letter = 'dead', on_record = function(r) %s end"):format(body)
+      resumes(start(write(APPENDING, fields)), title == "a line" and "1\n2\n3\n")
     end)
   end
 
-  it("sees the failure of its own flush in a hot loop", function()
-    for n = 4, 1000 do assert(input:append(nil, tostring(n))) end
+  it("resumes after a failure in on_commit", function()
     fill_disk()
-    local export = "on_record = function(r) out:write(r.value:sub(4)) assert(out:flush()) end"
-    fixture.fails("script", "No space", write("local out = io.open(PATH, 'w')", export))
-    assert.equal(999, committed())
+    resumes(start(write(APPENDING .. " local text = ''", [[
+      on_record = function(r) text = text .. r.value end,
+      on_commit = function() assert(out:write(text):flush()) text = '' end]])))
   end)
 
-  -- Neither the script's words nor its hooks may decide whether it sees a failure.
-  for title, script in pairs {
-    ["and has on_commit"] = { flush = "out:flush()", fields = "on_commit = function() end," },
-    ["by a computed name"] = { flush = "out['flu' .. 'sh'](out)", fields = "" },
-  } do
-    it("repeats no record if it handles a failed flush, " .. title, function()
-      for n = 4, 1000 do assert(input:append(nil, tostring(n))) end
-      fill_disk()
-      local export = [[on_record = function(r)
-        out:write(r.value:sub(3))
-        if not %s then OUT = OUT + 1 end
-      end]]
-      local fields = script.fields .. export:format(script.flush)
-      assert(fixture.drain(write("OUT = OUT or 0 local out = io.open(PATH, 'w')", fields)))
-      assert.same({ 1000, 901 }, { committed(), rawget(_G, "OUT") })
-    end)
-  end
-
-  it("sees a failed flush of a file that an earlier job has opened", function()
-    for n = 4, 1000 do assert(input:append(nil, tostring(n))) end
+  it("resumes after a failure in init", function()
     fill_disk()
-    local export = "on_record = function(r) OUT:write(r.value:sub(4)) assert(OUT:flush()) end"
-    local path = write("OUT = OUT or io.open(PATH, 'w')", export)
-    assert(sediment.job_script(path))
-    fixture.fails("script", "No space", path)
-    assert.equal(999, committed())
+    local init = "init = function() assert(out:write 'header;':flush()) end, "
+    resumes(start(write(APPENDING, init .. EXPORT)), "header;123")
   end)
 
-  for call, code in pairs {
-    flush = "out:write(r.value) out:flush()",
-    close = "local f = io.open(PATH, 'a') f:write(r.value) f:close()",
-  } do
-    local export = "on_record = function(r) " .. code .. " end"
+  it("resumes after a failure in a window's function", function()
+    assert(input:append(nil, "late", { timestamp = require("support").now + 3600000 }))
+    fill_disk()
+    local job = start(write(APPENDING, [[windows = { w = { size_ms = 1000, grace_ms = 0,
+      on_close = function() assert(out:write 'closed':flush()) end } },
+      on_record = function(r, state) state.w:add('k', 1) end]]))
+    assert.matches("nothing is committed", await_retry(job))
+    free_disk()
+    assert(job:wait(60000))
+    assert.equal("closed", exported())
+  end)
 
-    it("continues with a warning after a failure of its own " .. call, function()
-      fill_disk()
-      local stats = assert(fixture.drain(write("local out = io.open(PATH, 'a')", export)))
-      assert.same({ 3, 1 }, { committed(), #stats.warnings })
-      assert.matches("the job commits its record", stats.warnings[1])
-    end)
+  it("counts each record once in a table", function()
+    fill_disk()
+    local job = start(write(APPENDING, [[tables = { counts = {} },
+      on_record = function(r, state) state.counts:incr('n', 1) out:write(r.value) end]]))
+    resumes(job)
+    assert.equal(3, tonumber((store:kv("counts"):get "n")))
+  end)
 
-    it("gets no warning after a successful " .. call, function()
-      local stats = assert(fixture.drain(write("local out = io.open(PATH, 'a')", export)))
-      assert.same({ "123", {} }, { exported(), stats.warnings })
-    end)
-  end
-
-  it("commits no earlier record after it has failed on a write", function()
-    local path = write("local out = io.open(PATH, 'w')", DROPPING:format "assert")
-    fixture.fails("script", "No space", path)
+  it("notices a failed write in a hot loop", function()
+    for _ = 4, 900 do assert(input:append(nil, "x")) end
+    fill_disk()
+    await_retry(start(write(APPENDING, [[on_record = function(r)
+      out:write(("x"):rep(r.offset == 800 and 8192 or 0)) end]])))
     assert.equal(0, committed())
   end)
 
-  for _, hook in ipairs { "on_tick", "on_commit" } do
-    it("is stopped if an asserted close in " .. hook .. " has met a full disk", function()
-      fill_disk()
-      local fields = [[on_record = function() end, %s %s = function()
-        local out = io.open(PATH, 'a') out:write "x" assert(out:close()) end]]
-      local job = start(write("", fields:format(hook == "on_tick" and "tick_ms = 1," or "", hook)))
-      repeat job:run(5) until job:stats().error
-      assert.same({ "failed", "script" }, { job:stats().state, job:stats().code })
-      assert.matches("No space", job:stats().error)
-    end)
-  end
-
-  for title, code in pairs {
-    flush = "out:write(r.value) assert(out:flush())",
-    close = "out:write(r.value) assert(out:close())",
-    ["large write"] = "assert(out:write(r.value:rep(9000))) out:close()",
+  for title, opening in pairs {
+    ["a file"] = "io.open(PATH, 'w')", ["the default output"] = "io.output(PATH)",
+    ["a pipe"] = "io.popen('true', 'w') os.execute 'sleep 0.1'",
   } do
-    -- The function cannot be called for the same record again.
-    it("is stopped before a record whose asserted " .. title .. " has met a full disk", function()
+    it(('stops if it has %s open in the mode "w"'):format(title), function()
       fill_disk()
-      local export = [[on_record = function(r)
-        if seen[r.value] then return end
-        seen[r.value] = true
-        local out = io.open(PATH, 'a') %s
-      end]]
-      local path = write("local seen = {}", export:format(code))
-      fixture.fails("script", "No space", path)
-      assert.equal(0, committed())
-      free_disk()
-      assert(fixture.drain(path))
-      assert.matches("^1+2+3+$", exported())
+      local job = start(write("local out = " .. opening, "dead_letter = 'dead', " .. EXPORT))
+      io.output(io.stdout)
+      local is_done, message, code = job:wait(60000)
+      assert.matches('cannot resume.*open in the mode "w"; use the mode "a"', message)
+      assert.same({ nil, "io", "failed" }, { is_done, code, job:stats().state })
+      assert.same({ 0, 0 }, { committed(), dead_letters() })
     end)
   end
 
-  it("commits no earlier record after an asserted close has met an I/O error", function()
-    local rotate = [[on_record = function(r) out:write(r.value)
-      if r.offset == 1 then assert(out:close()) end end]]
-    local opening = "local out = io.open('/proc/self/mem', 'w')" -- Its address 0 is not mapped.
-    fixture.fails("script", "Input/output", write(opening, rotate))
+  it("commits no record that it has piped to a command that fails", function()
+    local job = start(write("", [[dead_letter = 'dead', on_record = function(r)
+      assert(io.popen('cat > /dev/null; exit 7', 'w'):write(r.value):close()) end]]))
+    assert.matches("has ended with exit 7", await_retry(job))
+    assert.same({ 0, 0 }, { committed(), dead_letters() })
+  end)
+
+  it("may read from a command that fails", function()
+    local reading = "on_record = function() OUT = { io.popen 'exit 1':close() } end"
+    assert(start(write("", reading)):wait(60000))
+    assert.same({ nil, "exit", 1 }, rawget(_G, "OUT"))
+  end)
+
+  it("still makes a dead letter of a record's own error", function()
+    local job = start(write(APPENDING, [[dead_letter = 'dead',
+      on_record = function(r) out:write(r.value ~= '2' and r.value or nil) end]]))
+    assert(job:wait(60000))
+    assert.same({ "13", 3, 1 }, { exported(), committed(), dead_letters() })
+  end)
+
+  it("commits no earlier record whose output fails when it stops at an error", function()
+    fill_disk()
+    local job = start(write(APPENDING, [[on_record = function(r)
+      out:write(r.value) assert(r.value ~= '3', 'bad record') end]]))
+    assert.is_nil((job:wait(60000)))
     assert.equal(0, committed())
   end)
 
-  it("commits no earlier record after an asserted close has dropped its output", function()
-    local rotate = "on_record = function(r) " .. FILL ..
-      " out:write(r.value) if r.offset == 1 then assert(out:close()) end end"
-    fixture.fails("script", "No space", write("local out = io.open(PATH, 'a')", rotate))
-    assert.equal(0, committed())
+  it("is not concerned by a file of the program", function()
+    fill_disk()
+    local own = assert(io.open(fixture.directory .. "out", "a"))
+    rawset(_G, "OUT", own)
+    assert(start(write("", "on_record = function(r) OUT:write(r.value) end")):wait(60000))
+    assert.matches("No space", (select(2, own:close())))
   end)
 
-  it("does not get back a file that it has removed after its failed write", function()
-    fill_disk()
-    local export = [[dead_letter = "dead", on_record = function(r)
-      if OUT then return end
-      OUT = io.open(PATH, "w") OUT:setvbuf "no"
-      local is_written, message = OUT:write(r.value)
-      if not is_written then os.remove(PATH) error(message) end
-    end]]
-    assert.equal(1, assert(fixture.drain(write("", export))).dead_letters)
-    assert.is_nil((io.open(directory .. "out")))
-  end)
-
-  it("does not get back a file that its on_batch has removed after a failed write", function()
-    fill_disk()
-    local export = [[on_batch = function()
-      if OUT then return end
-      local out = io.open(PATH, "w") out:setvbuf "no"
-      if not out:write "x" then OUT = os.remove(PATH) end
-    end]]
-    assert(start(write("", export)):wait(60000))
-    assert.is_nil((io.open(directory .. "out")))
-  end)
-
-  it("continues with dead letters however many of its files have failed", function()
-    for n = 4, 40 do assert(input:append(nil, tostring(n))) end
-    fill_disk()
-    local export = [[dead_letter = "dead", on_record = function(r)
-      table.insert(OUT, (io.open(PATH, "w")))
-      assert(OUT[#OUT]:write(r.value:rep(9000)))
-    end]]
-    assert.equal(40, assert(fixture.drain(write("OUT = {}", export))).dead_letters)
-  end)
-
-  it("may handle the failure of a file without a buffer", function()
-    fill_disk()
-    assert(start(write("local out = io.open(PATH, 'a') out:setvbuf 'no'", EXPORT)):wait())
-    assert.equal(3, committed())
-  end)
+  -- The host has the default action for both signals, which would end it.
+  for title, case in pairs {
+    SIGXFSZ = { "File too large", APPENDING, "ulimit -f 32768;" },
+    SIGPIPE = { "Broken pipe", "local out = io.popen('true', 'w') os.execute 'sleep 0.1'", "" },
+  } do
+    for call, size in pairs { flush = 1, write = 100000 } do
+      it(("raises no %s in a %s"):format(title, call), function()
+        local directory = fixture.directory
+        assert.equal(0, disk.run(("truncate -s 32M '%sout'"):format(directory)))
+        local script = write(case[2], ("on_record = function() out:write(('x'):rep(%d)) end")
+          :format(size))
+        disk.write(directory .. "app.lua", ([[local store = assert(require("sediment").open %q)
+          local job = assert(store:job %q)
+          repeat job:run(1) until job:stats().error
+          assert(job:stats().error:find %q)
+          job:close()]]):format(fixture.path, script, case[1]))
+        local command = "%s env --default-signal %s '%sapp.lua' 2> /dev/null"
+        assert.equal(0, disk.run(command:format(case[3], disk.lua(), directory)))
+        assert.equal(0, committed())
+      end)
+    end
+  end
 end)

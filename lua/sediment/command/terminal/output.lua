@@ -1,19 +1,17 @@
 -- Detects failed writes in the command's process.
 --
 -- `print` ignores errors, scripts rarely check `write`, and stdio discards a buffer that it could
--- not write, so a later flush succeeds. The standard functions are therefore wrapped, for modules
--- that a script requires as well, and the first failure is remembered.
+-- not write, so a later flush succeeds. The standard functions are therefore wrapped, and the first
+-- failure of stdout is remembered. command/jobs/process_files.lua adds the files of a job.
 --
 -- The wrappers also escape control characters on a terminal, so that no command has to.
 ---@diagnostic disable: duplicate-set-field
-local file_failure = require "sediment.base.file_failure"
 local text = require "sediment.command.terminal.text"
 
 local output = {}
 
 local stdout, stderr = io.stdout, io.stderr
-local file_meta = getmetatable(stdout)
-local methods = file_meta.__index
+local methods = getmetatable(stdout).__index
 local raw = { write = io.write, flush = methods.flush }
 
 local EPIPE = 32
@@ -27,11 +25,10 @@ output.failure = nil
 ---@type function? called if a script or a closed pipe ends the process
 output.before_exit = nil
 
----@type { failure?: string }? the call of `on_batch` that is in progress
-local call = nil
+---@type (fun(): true?, string?, "io"?)? flushes the files of a job
+output.flush_files = nil
 
----@type table<file*, true> files that may have buffered data
-local unflushed = setmetatable({}, { __mode = "k" })
+local is_sigpipe_excused = false
 
 ---@type table<file*, boolean> the files whose text is escaped
 local terminals = {}
@@ -62,7 +59,7 @@ end
 --- The first SIGPIPE is only noted, so that `before_exit` can run. The second ends the process.
 local function end_by_sigpipe()
   local core = require "sediment.core"
-  if call then -- The first one has had no effect.
+  if is_sigpipe_excused then -- The first one has had no effect.
     core.excuse_sigpipe(false)
     os.execute "kill -s PIPE $PPID"
   end
@@ -77,15 +74,9 @@ end
 ---@return any ...
 local function checked(file, ok, ...)
   if ok then return ok, ... end
-  if call and file ~= stdout and file ~= stderr then
-    call.failure = call.failure or file_failure.of_write((...))
-    return ok, ...
-  end
   if select(2, ...) == EPIPE then end_by_sigpipe() end
   if file == stdout then
     output.failure = output.failure or ("cannot write to stdout: " .. tostring((...)))
-  elseif file ~= stderr then
-    output.failure = output.failure or file_failure.of_write((...))
   end
   return ok, ...
 end
@@ -96,7 +87,6 @@ output.checked = checked
 ---@param ... string|number
 local function write(file, ...)
   if io.type(file) == nil then error("bad argument #1 to 'write' (FILE* expected)", 2) end
-  unflushed[file] = true
   if terminals[file] then
     return checked(file, file:raw_write(text.printable(table.concat { ... })))
   end
@@ -108,53 +98,13 @@ local function flush(file) return checked(file, raw.flush(file)) end
 -- Compiled code repeats a flush that has failed, which then succeeds without the data.
 if rawget(_G, "jit") then rawget(_G, "jit").off(flush) end
 
----@param file file*
-local function drain(file)
-  if not unflushed[file] then return end
-  unflushed[file] = nil
-  if io.type(file) ~= "file" then return end
-  flush(file)
-  if file == stdout or file == stderr then return end
-  -- With a line buffer, glibc reports success for a write that has failed.
-  local has_failed = require("sediment.core").take_stream_error(file)
-  if has_failed then checked(file, nil, "an earlier write has failed") end
-end
-
---- Wraps a function that flushes implicitly, which would hide the failure.
----@param operation function
+--- Wraps a method that flushes implicitly, which would hide the failure.
+---@param method function
 ---@return function
-local function draining(operation)
-  return function(...)
-    drain(... or io.output())
-    return operation(...)
-  end
-end
-
---- Passes the results of closing `file` through.
----@param file file*
----@param ok any
----@return any ...
-local function checked_close(file, ok, ...)
-  if not ok and call and file ~= stdout and file ~= stderr then
-    call.failure = call.failure or file_failure.of_close(...)
-  end
-  return ok, ...
-end
-
----@param close function
----@return function
-local function checking_close(close)
-  return function(...) return checked_close(... or io.output(), close(...)) end
-end
-
---- Wraps `__close`, which discards the result.
----@param close_variable function
----@return function
-local function closing_explicitly(close_variable)
+local function flushing_stdout(method)
   return function(file, ...)
-    local must_check = call and io.type(file) == "file"
-    if must_check then return file:close() end
-    return close_variable(file, ...)
+    if file == stdout then flush(stdout) end
+    return method(file, ...)
   end
 end
 
@@ -166,34 +116,22 @@ local function print_line(...)
   if PRINT_FLUSHES then flush(stdout) end
 end
 
---- Flushes every file written to. Fails if any write has failed since the process started.
+--- Flushes stdout and a job's files. Fails if any write to stdout has ever failed.
 ---@return true? ok
 ---@return string? message
 ---@return "io"? code
 function output.flush()
-  unflushed[stdout] = true
-  for file in pairs(unflushed) do drain(file) end
+  flush(stdout)
   if output.failure then return nil, output.failure, "io" end
+  if output.flush_files then return output.flush_files() end
   return true
 end
 
---- Until `end_call`, a failure of any file but stdout and stderr does not end the command.
-function output.begin_call()
-  call = {}
-  require("sediment.core").excuse_sigpipe(true)
-end
-
---- Flushes every file written to, and returns the first of those failures.
----@param has_failed boolean the call itself
----@return string?
-function output.end_call(has_failed)
-  output.flush()
-  local failure = assert(call).failure
-  -- Retries allocate too little to start a collection, so each would keep a file or a process.
-  if has_failed or failure then collectgarbage() end
-  require("sediment.core").excuse_sigpipe(false)
-  call = nil
-  return failure
+--- While SIGPIPE is excused, only that of stdout or stderr ends the command.
+---@param is_excused boolean
+function output.excuse_sigpipe(is_excused)
+  is_sigpipe_excused = is_excused
+  require("sediment.core").excuse_sigpipe(is_excused)
 end
 
 --- Installs the wrappers. Call it once, before any file is opened.
@@ -207,31 +145,26 @@ function output.install()
   function io.write(...)
     local file = io.output()
     if terminals[file] then return write(file, ...) end
-    unflushed[file] = true
     return checked(file, raw.write(...))
   end
   function io.flush() return flush(io.output()) end
-  io.close, methods.close = draining(checking_close(io.close)), checking_close(methods.close)
-  file_meta.__close = file_meta.__close and closing_explicitly(file_meta.__close)
-  for _, name in ipairs { "close", "seek", "setvbuf" } do
-    methods[name] = draining(methods[name])
-  end
-  for _, name in ipairs { "__gc", "__close" } do
-    file_meta[name] = file_meta[name] and draining(file_meta[name])
-  end
+  methods.seek, methods.setvbuf = flushing_stdout(methods.seek), flushing_stdout(methods.setvbuf)
 
   local popen, exit = io.popen, os.exit
   -- io.popen flushes all files and ignores the result.
   function io.popen(...)
-    output.flush()
+    flush(stdout)
     return popen(...)
   end
   -- --help, --version and scripts exit without returning to the command.
   function os.exit(status, ...)
     prepare_exit()
-    if (status == nil or status == true or status == 0) and not output.flush() then
-      stderr:write("sediment: ", output.failure, "\n")
-      status = 1
+    if status == nil or status == true or status == 0 then
+      local is_flushed, message = output.flush()
+      if not is_flushed then
+        stderr:write("sediment: ", message, "\n")
+        status = 1
+      end
     end
     exit(status or (status == nil and 0 or 1), ...)
   end
