@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <poll.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include "base/err.h"
@@ -18,3 +19,10 @@ int sdm_stream_read(FILE *stream, void *bytes, size_t size, int timeout_ms, size
 }
 
 bool sdm_stream_is_terminal(FILE *stream) { return isatty(fileno(stream)); }
+
+int sdm_stream_close_pipe(FILE *stream, bool *has_exited) {
+  int status = pclose(stream);
+  if (status == -1) return -1;
+  *has_exited = WIFEXITED(status);
+  return *has_exited ? WEXITSTATUS(status) : WTERMSIG(status);
+}

@@ -11,4 +11,7 @@ int sdm_stream_read(FILE *stream, void *bytes, size_t size, int timeout_ms, size
 
 bool sdm_stream_is_terminal(FILE *stream);
 
+/* Closes a stream of popen. Returns its command's exit status or signal, or -1 with errno. */
+int sdm_stream_close_pipe(FILE *stream, bool *has_exited);
+
 #endif

@@ -110,9 +110,9 @@ describe("a script file of store:job with on_batch", function()
 
   for ending, command in pairs { ["exit 7"] = "exit 7", ["signal 9"] = "kill -9 $$" } do
     for _, mode in ipairs { "r", "w" } do
-      it(("fails a batch whose command of the mode %s ends with %s"):format(mode, ending), function()
-        local on_batch = ("on_batch = function() io.popen(%q, %q):close() end"):format(command, mode)
-        assert.matches("has ended with " .. ending, await_retry(start(write("", on_batch))))
+      it(("fails a batch whose %q command ends with %s"):format(mode, ending), function()
+        local fields = ("on_batch = function() io.popen(%q, %q):close() end"):format(command, mode)
+        assert.matches("has ended with " .. ending, await_retry(start(write("", fields))))
         assert.equal(0, committed())
       end)
     end

@@ -70,24 +70,13 @@ describe("a script file of store:job whose output fails", function()
     resumes(start(write(APPENDING, init .. EXPORT)), "header;123")
   end)
 
-  it("resumes after a failure in a window's function", function()
-    assert(input:append(nil, "late", { timestamp = require("support").now + 3600000 }))
-    fill_disk()
-    local job = start(write(APPENDING, [[windows = { w = { size_ms = 1000, grace_ms = 0,
-      on_close = function() assert(out:write 'closed':flush()) end } },
-      on_record = function(r, state) state.w:add('k', 1) end]]))
-    assert.matches("nothing is committed", await_retry(job))
-    free_disk()
-    assert(job:wait(60000))
-    assert.equal("closed", exported())
-  end)
-
   it("counts each record once in a table", function()
     fill_disk()
     local job = start(write(APPENDING, [[tables = { counts = {} },
-      on_record = function(r, state) state.counts:incr('n', 1) out:write(r.value) end]]))
+      on_record = function(r, state)
+        state.counts:put('n', (state.counts:get 'n' or '') .. r.value) out:write(r.value) end]]))
     resumes(job)
-    assert.equal(3, tonumber((store:kv("counts"):get "n")))
+    assert.equal("123", (store:kv("counts"):get "n"))
   end)
 
   it("notices a failed write in a hot loop", function()

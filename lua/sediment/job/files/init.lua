@@ -8,8 +8,8 @@ local transient = require "sediment.base.transient"
 
 -- Neither message may contain the other, since a failure is transient by its text.
 local REPEATED = "%s; nothing is committed"
-local STOPPED = '%s; the job cannot resume, since a new run might empty %s, which is open in the ' ..
-  'mode "w"; use the mode "a", or on_batch'
+local STOPPED = '%s; the job cannot resume, since a new run might empty %s, which is open in ' ..
+  'the mode "w"; use the mode "a", or on_batch'
 
 --- One job's view of the files, which it shares with the other jobs of its script.
 ---@class sediment.job.files
