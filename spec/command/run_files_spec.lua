@@ -1,5 +1,6 @@
 -- sediment run with a script whose file fails outside `on_batch`.
 local disk = require "disk"
+local manual = require "manual"
 local of = require "commands"
 local support = require "support"
 
@@ -43,5 +44,16 @@ describe("sediment run with a file that fails", function()
     local _, complaint, status = of.run "-q"
     assert.matches("has ended with exit 7", complaint)
     assert.same({ 1, 0 }, { status, of.committed() or 0 })
+  end)
+
+  it("ends a partial line in the example of docs/shipping.md", function()
+    local blocks = manual.blocks("docs/shipping.md", "lua")
+    of.write((blocks[#blocks].code:gsub('"events"', '"t"')))
+    local path = directory .. "/events.log"
+    for before, after in pairs { [""] = "", ["0\n"] = "0\n", ["0\npart"] = "0\npart\n" } do
+      disk.write(path, before)
+      support.succeeded(of.run("-q", "--from", "earliest"))
+      assert.equal(after .. "1\n2\n3\n", disk.read(path))
+    end
   end)
 end)
