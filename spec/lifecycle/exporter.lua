@@ -1,11 +1,12 @@
 -- A script file of store:job that leaves its flushes to the job. While the global IS_ROTATING is
--- set, each tick points its open file to a full disk, and keeps the buffer.
-local core = require "sediment.core"
-
+-- set, each tick rotates its output to a full disk, so that the job resumes from its last commit.
 local out = assert(io.open("exported", "a"))
 
 local function rotate()
-  if rawget(_G, "IS_ROTATING") then core.reopen_stream(out, "/dev/full") end
+  local full = rawget(_G, "IS_ROTATING") and io.open("/dev/full", "a")
+  if not full then return end
+  out:close()
+  out = full
 end
 
 return {
