@@ -69,7 +69,8 @@ describe("mirrors that share a cluster", function()
     support.words(assert(reader:topic(LEDGER)):records {})
     reader:close()
     local size = link:counts().down - before
-    assert(topic:delete_records(1)) -- The new id has nothing to send a second time.
+    -- The new id must have nothing to send a second time.
+    assert(topic:alter { cleanup_policy = "compact,delete" } and topic:delete_records(1))
     local bytes, errors = send("2", "new")
     assert.is_true(bytes < 1.5 * size or errors > 0, bytes .. " of " .. size)
   end)
