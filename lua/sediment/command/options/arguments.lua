@@ -92,7 +92,8 @@ end
 function arguments.reading(command, default)
   local committed = default == "committed" and " committed," or ""
   local description = "Where to begin: earliest (or beginning), latest (or end)," ..
-    committed .. " an offset of one partition, a time such as 2026-10-30T12:00 (UTC), @MILLISECONDS, or an age: 90s, 15m, 2h, 7d. Default: %s."
+    committed .. " an offset of one partition, a time such as 2026-10-30T12:00 (UTC), " ..
+    "@MILLISECONDS, or an age: 90s, 15m, 2h, 7d. Default: %s."
   if default == "committed" then
     description = description .. " Any other value overwrites the group's offsets, unless you pass --no-commit."
   end
