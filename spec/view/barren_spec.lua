@@ -44,8 +44,33 @@ for _, kind in ipairs { "sum", "index", "collect" } do
     it("fails a view that was a map, although on_error = skip hides the failures", function()
       build({ v = { from = "players", map = type } }, 2)
       local views = { v = { from = "players", on_error = "skip", [kind] = error } }
-      for _ = 1, 2 do build_failing(BARREN, views, 3) end
-      raises(BARREN, get, "v", "ana")
+      for _ = 1, 2 do build_failing("view v fails on row", views, 3) end
+      raises("view v fails on row", get, "v", "ana")
+    end)
+
+    it("is not assumed if the last results have left since the last run", function()
+      put("players", { ana = { points = 5 }, bo = { points = 7 } })
+      build(by "team", 2)
+      assert.same({}, rows "v")
+    end)
+
+    it("shows readers no view that changes have shrunk", function()
+      local transact = Output.transact
+      finally(function() Output.transact = transact end)
+      function Output.transact(...)
+        transact(...)
+        local is_readable, found = pcall(rows, "v")
+        assert.same(before, is_readable and found or before)
+      end
+      put("players", { ana = { team = "red", points = 5 } })
+      build_failing(BARREN, by "tema", 2)
+    end)
+
+    it("is not assumed without an edit", function()
+      assert(store:delete_topic "players")
+      put("players", { ana = { points = 5 } })
+      build(by "team", 1)
+      assert.same({}, rows "v")
     end)
 
     it("fails the view until a row gives a result, which is then its only one", function()

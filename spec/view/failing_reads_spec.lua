@@ -42,6 +42,20 @@ local function break_row()
   return build_failing(BAD_ROW, VIEWS, 1)
 end
 
+describe("a failing view whose memo is deleted", function()
+  after_each(fixture.cleanup)
+
+  it("raises until a repair has built it", function()
+    begin()
+    break_row()
+    assert(store:delete_topic "teams.memo")
+    fixture.fails("policy", "no view has written", fixture.script(VIEWS, 1))
+    raises("view teams", get, "teams", "red")
+    build_failing(BAD_ROW, VIEWS, 1, { from = "earliest" })
+    raises(BAD_ROW, get, "teams", "red")
+  end)
+end)
+
 local function correct_row()
   put("players", { bo = { team = "red", points = 8 } })
   return build(VIEWS, 1)

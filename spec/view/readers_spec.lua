@@ -197,11 +197,11 @@ describe("a failing view", function()
     end)
   end
 
-  it("has a past state", function()
+  it("fails a table of a past state too", function()
     fixture.build(VIEWS, 1)
     break_row()
     local past = assert(store:table("cents", { at = { time = 2 ^ 42 } }))
-    assert.equal(2, past:count())
+    assert.error_matches(function() past:count() end, "view cents fails")
   end)
 
   it("fails the commands get and dump", function()
@@ -246,7 +246,6 @@ describe("a failing view", function()
     local function on_view(command, ...) return run(command, "cents", "--store", "store", ...) end
     assert.matches("300", on_view "cat")
     assert.matches("200", on_view("get", "62", "--history"))
-    assert.matches("300", on_view("dump", "--at", "2100-01-01"))
     on_view "explain"
     for _, command in ipairs { "topics", "metrics", "verify", "groups" } do
       run(command, "--store", "store")

@@ -46,6 +46,19 @@ for kind, new_function in pairs(FUNCTIONS) do
       assert.same({ 0, "a b x" }, { build(views "n", 1).failing_rows, readable_rows() })
     end)
 
+    it("skips a row that has become bad if a rebuild finds it without an edit", function()
+      assert(fixture.store:delete_topic "rows")
+      put("rows", { a = {}, b = { n = 2 } })
+      assert.same({ 1, "b" }, { build(views "n", 1).failing_rows, readable_rows() })
+    end)
+
+    it("raises after a typo that only some rows reach, also in a repair", function()
+      for _, from in ipairs { "earliest", "earliest", "committed" } do
+        fixture.build_failing("view v fails on row 'a'", views "m", 2, { from = from })
+      end
+      assert.same({ 1, "a b" }, { build(views "n", 1).failing_rows, readable_rows() })
+    end)
+
     for _, from in ipairs { "committed", "earliest" } do
       it("skips the same row in a rebuild from " .. from, function()
         local stats = assert(fixture.drain(fixture.script(views "n", 2), { from = from }))

@@ -4,6 +4,7 @@
 local Rounds = require "sediment.job.view.rounds"
 local budget = require "sediment.job.view.budget"
 local ends = require "sediment.job.input.ends"
+local other_jobs = require "sediment.job.view.other_jobs"
 local rows = require "sediment.job.view.rows"
 local scans = require "sediment.job.view.scans"
 local schedule = require "sediment.job.commit.schedule"
@@ -15,6 +16,7 @@ local confirmation = {}
 --- A wait for the suspects from before a commit.
 ---@class sediment.view.confirmation
 ---@field serial integer of that commit
+---@field other_jobs sediment.view.other_jobs they come first
 ---@field rounds sediment.view.rounds
 ---@field views sediment.view[] those that could be computed when it began
 
@@ -32,10 +34,12 @@ local function compute_suspects(view, before_serial, may_continue)
   return true
 end
 
---- For a view that has all changes up to a cut. Returns false if the commit runs out of room.
+--- For a view that has all changes up to a cut. Returns false if the commit runs out of room, or
+--- if a cut proves nothing, because it does not cover the views of other jobs.
 ---@param view sediment.view
 ---@return boolean
 function confirmation.confirm_at_cut(view)
+  if view.suspects_since and other_jobs.exist(view.job) then return false end
   return compute_suspects(view, math.huge, budget.ask_to_continue)
 end
 
@@ -61,7 +65,10 @@ local function begin(job)
       return { serial = job.status.serial, pending = scans.oldest_serial(job, true) }
     end,
   })
-  return { serial = run.storage.serial + 1, rounds = rounds, views = views }
+  return {
+    serial = run.storage.serial + 1, other_jobs = other_jobs.await(job), rounds = rounds,
+    views = views,
+  }
 end
 
 local function has_time(job) return not budget.must_pause(job) end
@@ -71,7 +78,12 @@ local function has_time(job) return not budget.must_pause(job) end
 function confirmation.advance(job)
   job.confirmation = job.confirmation or begin(job)
   local wait = job.confirmation
-  if not wait or wait.rounds:advance() == "pending" then return end
+  if not wait then return end
+  if not other_jobs.have_caught_up(wait.other_jobs) then
+    job.is_waiting = job.is_waiting or not states.has_work(job)
+    return
+  end
+  if wait.rounds:advance() == "pending" then return end
   budget.make_room(job)
   schedule.note_change(job.run)
   for _, view in ipairs(wait.views) do

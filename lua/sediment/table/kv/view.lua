@@ -190,7 +190,9 @@ end
 
 local general_get = View.get
 
-function View:get(key)
+-- A view's function passes the parts of a tuple one by one, so a reader may try that too.
+function View:get(key, next_part)
+  if next_part ~= nil then usage.reject("get", 2, "pass the parts of a key as one list") end
   local tbl = getmetatable(self) == View and self.opened
   if not tbl or type(key) == "table" then return general_get(self, key) end
   return tbl:get(key)

@@ -43,7 +43,7 @@ end
 ---@return boolean
 function view_reads.may_fail(tbl)
   local may_fail = tbl.log.view_may_fail
-  return may_fail ~= nil and may_fail(tbl.topic) and not tbl.time
+  return may_fail ~= nil and may_fail(tbl.topic)
 end
 
 --- Returns the error that ends a transaction, if any. Call it once the table has been updated.
