@@ -36,24 +36,10 @@ int sdml_log_check(lua_State *L, sdm_log **log) {
   return sdm_topic_log(t->topic, (int32_t)partition, sdml_last_now(t->store), log);
 }
 
-void sdml_note_watched_write(sdml_store *s, const sdm_topic *topic) {
-  const char *name = topic ? sdm_topic_name(topic) : "";
-  bool is_internal = name[0] == '_' && name[1] == '_';
-  if (!is_internal && !s->written[0]) snprintf(s->written, sizeof s->written, "%s", name);
-}
-
-/* core.watch_writes(store, begins) -> at the end, the first topic that this coroutine has written
-** through the store meanwhile, if any. The store may have been closed. */
-int sdml_watch_writes(lua_State *L) {
+/* core.guard_writes(store, begins): meanwhile, Lua checks each write beforehand
+** (lua/sediment/base/watched_writes.lua). The store may have been closed. */
+int sdml_guard_writes(lua_State *L) {
   sdml_store *s = luaL_checkudata(L, 1, SDML_STORE);
-  if (lua_toboolean(L, 2)) {
-    s->watched = L;
-    s->written[0] = '\0';
-    return 0;
-  }
-  if (s->watched != L) return 0; /* Another job has begun a watch while this one yielded. */
-  s->watched = NULL;
-  if (!s->written[0]) return 0;
-  lua_pushstring(L, s->written);
-  return 1;
+  s->guards += lua_toboolean(L, 2) ? 1 : -1;
+  return 0;
 }

@@ -131,7 +131,8 @@ describe("a new run", function()
       }
     ]]))
     function shared.grow()
-      assert(input:alter { partitions = 2 } and input:append("k", "v", { partition = 1 }))
+      assert(input:alter { partitions = 2 })
+      assert(support.aside(input, "append", "k", "v", { partition = 1 }))
     end
     fill(1)
     assert(job:wait() and job:wait())

@@ -96,7 +96,7 @@ describe("after a transient failure", function()
         assert(counts:incr(r.key, 1, { init = 0 }))
         if r.key == "b" and resets > 0 then
           resets = resets - 1
-          assert(outer:put("a", 100))
+          assert(support.aside(outer, "put", "a", 100))
         end
       end,
     }))
@@ -133,7 +133,7 @@ describe("after a transient failure", function()
         if is_first then
           is_first = false
           local other = assert(store:topic "counts")
-          assert(other:append("a", 5) and other:roll())
+          assert(support.aside(other, "append", "a", 5) and other:roll())
           restore = exhaust.descriptors()
         end
         counts:incr(r.key, 1)
@@ -171,7 +171,7 @@ describe("after a transient failure", function()
       end,
       on_record = function()
         assert(counts:incr("a", 1, { init = 0 }))
-        if starts < 12 then assert(outer:put("a", 0)) end
+        if starts < 12 then assert(support.aside(outer, "put", "a", 0)) end
       end,
     }))
     assert.equal(seen[4], seen[12])
@@ -359,7 +359,7 @@ describe("a lasting failure", function()
     end)
   end
 
-  it("includes a record that quotes what an earlier one has ignored", function()
+  it("includes a record that quotes what an earlier one has handled", function()
     fill "a b c d e f g"
     local message
     local script = { group = "g", topics = { "t" }, on_record = function(r)
@@ -367,6 +367,7 @@ describe("a lasting failure", function()
       local free = exhaust.disk()
       message = select(2, out:append("k", LARGE))
       free()
+      return true
     end }
     fixture.fails("script", "in record t%-0@6", script)
     assert.no_matches("retrying", fixture.log)

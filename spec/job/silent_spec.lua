@@ -22,23 +22,6 @@ describe("a job", function()
   before_each(function() store, input = fixture.begin() end)
   after_each(fixture.cleanup)
 
-  it("warns once if it continues after a failed write", function()
-    local large = ("x"):rep(2000)
-    assert(store:topic("c", { cleanup_policy = "compact", max_message_bytes = 1000 }))
-    assert(input:append("a", 1) and input:append("b", 1))
-    for call, f in pairs {
-      incr = function(c, r) c:incr(r.key) end,
-      put = function(c) c:put("k", large) end,
-      append = function(_, _, own) own:topic("c"):append(nil, "x") end,
-      append_batch = function(_, _, own) own:topic("c"):append_batch { { value = "x" } } end,
-      ["a transaction"] = function(c, _, own) own:transaction(function(tx) tx:incr(c, 1) end) end,
-    } do
-      local list = drain(with_table(f, { group = call, commit_every = 1 })).warnings
-      assert.equal(1, #list, call)
-      assert.matches("^" .. call .. " .*failed", list[1])
-    end
-  end)
-
   it("does not warn of a condition that does not hold, or of a dead letter's error", function()
     assert(input:append("a", 1) and input:append("a", 1))
     assert.matches("^the job sets records aside[^\n]*$", warnings(with_table(function(c, r, own)
@@ -70,7 +53,7 @@ describe("a job", function()
         assert(own:transaction(function(tx)
           tx:append(own:topic("out", {}), "k", read(tx, c) or "none")
         end))
-        assert(store:kv("c"):put(changed, 1))
+        assert(support.aside(store:kv "c", "put", changed, 1))
       end
       local saving = { checkpoint = true, group = "h" }
       assert(input:append("a", 1) and drain(with_table(f, saving)) and drain(with_table(f)))

@@ -228,41 +228,24 @@ describe("store:job", function()
     end
   end)
 
-  it("warns of writes through the program's handles, and does not undo them", function()
-    local outer = assert(store:kv "counts")
-    fill "a"
-    fixture.conflicts("another writer has changed key", counter { on_record = function(r)
-      assert(counts:put(r.key, (counts:get(r.key) or 0) + 1) and outer:put(r.key, 100))
-    end })
-    assert.matches("topic 'counts' has changed while the script", fixture.log)
-    assert(drain(counter()))
-    assert.equal("101", outer:get "a")
-  end)
-
-  it("warns of each kind of write through a handle in a Lua table, and of nothing else", function()
+  it("rejects each kind of write through a handle of the program", function()
     -- Only a store without an injected clock has the short paths.
     local plain = assert(require("sediment").open(support.path(), { background = false }))
     finally(function() plain:close() end)
-    local app = { topic = assert(plain:topic("outer", {})), kv = assert(plain:kv "outer.kv") }
+    local topic, kv = assert(plain:topic("outer", {})), assert(plain:kv "outer.kv")
     assert(plain:topic("t", {}):append("a", "v"))
-    local function warning(group, on_record)
-      local job = assert(plain:job(fixture.script({ group = group, on_record = on_record }, {})))
-      assert(job:wait() and job:close())
-      return job:stats().warnings[1] or ""
-    end
     for name, write in pairs {
-      append = function() app.topic:append("k", "v") end,
-      batch = function() app.topic:append_batch { { value = "v" } } end,
-      put = function() app.kv:put("k", "1") end,
-      incr = function() app.kv:incr("n", 1, { init = 0 }) end,
-      transaction = function() plain:transaction(function(tx) tx:put(app.kv, "k", "2") end) end,
+      append = function() topic:append("k", "v") end,
+      put = function() kv:put("k", "1") end,
+      incr = function() kv:incr("n", 1, { init = 0 }) end,
+      transaction = function() plain:transaction(function(tx) tx:put(kv, "k", "2") end) end,
+      coroutine = function() coroutine.wrap(topic.append)(topic, "k", "v") end,
     } do
-      assert.matches("^topic 'outer.*has changed while the script", warning(name, write))
+      local job = assert(plain:job(fixture.script { group = name, on_record = write }))
+      assert.matches("a write to 'outer.*program's own handle", select(2, job:wait()))
+      assert(job:close())
     end
-    assert.equal("", warning("others", function()
-      assert(plain:transaction(function(tx) return tx:get(app.kv, "k") end))
-      coroutine.wrap(function() assert(app.topic:append("k", "v")) end)()
-    end))
+    assert.same({ 0, 0 }, { topic:latest(), kv:count() })
   end)
 
   it("checks its first read of a key, in every kind of table", function()
@@ -273,7 +256,7 @@ describe("store:job", function()
         init = function(_, own) counts = assert(own[method](own, "counts")) end,
         on_record = function()
           counts:entry "a"
-          assert(outer:put("a", method))
+          assert(support.aside(outer, "put", "a", method))
           counts:get "a"
           assert(counts:put("a", 1))
         end,
@@ -295,7 +278,8 @@ describe("store:job", function()
           assert(outer:put("a", 1, options) and outer:put("z", 1))
           fixture.conflicts('another writer has changed key .a', counter { on_record = function()
             assert(read())
-            assert(method == "put" and outer:put("a", 5, options) or outer:delete "a")
+            if method == "put" then assert(support.aside(outer, "put", "a", 5, options)) end
+            if method == "delete" then assert(support.aside(outer, "delete", "a")) end
             assert(counts:get "z" and counts:put("a", 2))
           end })
           assert.equal(method == "put" and "5" or nil, (outer:get "a"))
@@ -312,7 +296,7 @@ describe("store:job", function()
     assert(drain(counter { on_record = function()
       assert(counts:pairs()() and not counts:get "gone")
       support.now = support.now + 100
-      assert(store:maintain() and outer:put("other", 1))
+      assert(store:maintain() and support.aside(outer, "put", "other", 1))
       assert(counts:put("a", 2) and counts:put("gone", 2))
     end }))
     assert.same({ a = "2", gone = "2", other = "1" }, contents "counts")

@@ -15,25 +15,6 @@ describe("a job", function()
   before_each(function() input = select(2, fixture.begin()) end)
   after_each(fixture.cleanup)
 
-  for name, fields in pairs {
-    ["without state"] = {}, ["with tables"] = { tables = {} },
-    ["with a format"] = { format = "json" },
-    ["with a key"] = { checkpoint = true, key = function(r) return r.key end },
-  } do
-    it(name .. " warns once if on_record returns a failure, and commits", function()
-      local results = { { true, "no failure" }, { false }, { nil, "first" }, { false, "second" } }
-      for i = 1, #results do assert(input:append("k", i)) end
-      function fields.on_record(r)
-        local result = results[tonumber(r.value)]
-        return result[1], result[2]
-      end
-      local stats = assert(drain(plain(fields)))
-      assert.same({ 4, 1 }, { stats.records, #stats.warnings })
-      assert.matches("has returned a failure.*: first$", stats.warnings[1])
-      assert.equal(0, drain(fields).records)
-    end)
-  end
-
   for _, rebuild in ipairs { false, true } do
     it("without state reports compacted records unless rebuild is " .. tostring(rebuild), function()
       local script = plain { rebuild = rebuild, on_record = function() end }

@@ -32,6 +32,18 @@ describe("a queue", function()
     assert.matches("a transaction failed: there is no key 'none'", fixture.log())
   end)
 
+  it("makes a dead letter at once of a task whose function returns a lone nil", function()
+    local queue, calls = open(), 0
+    add "nil none"
+    assert(queue:work(function(task)
+      calls = calls + 1
+      if task.records[1].key == "nil" then return nil end
+    end, { timeout_ms = 0 }))
+    pass(2000)
+    assert.same({ 2, "", 1 }, { calls, drain(queue), queue:stats().dead_letters })
+    assert.matches("t%-0@0 is a dead letter: the function returned nil", fixture.log())
+  end)
+
   it("offers a renewal, and says so once", function()
     local state, queue = assert(store:table "t"), open()
     assert(state:put("a", "a") and state:expire("a", "1h") and state:expire("a", "2h"))

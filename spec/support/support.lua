@@ -169,4 +169,10 @@ function support.elsewhere(f, ...)
   return coroutine.wrap(function(...) return f(...) end)(...) -- LuaJIT wraps no C function.
 end
 
+--- Returns `object[method](object, ...)`, which a running job does not take for a call of its
+--- script. So it stands for the write of another program at that moment.
+function support.aside(object, method, ...)
+  return require("sediment.base.bypass").allow(object[method], object, ...)
+end
+
 return support

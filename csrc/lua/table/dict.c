@@ -114,7 +114,7 @@ static bool add_step(sdm_table_edit *edit, const sdm_table_entry *old, int64_t n
 }
 
 static int write_key(sdml_map *m, change *c) {
-  if (!sdml_map_takes_ffi_writes(m) || sdm_topic_check_in_place(m->topic->topic) != 0) return 0;
+  if (!sdml_map_takes_ffi_calls(m) || sdm_topic_check_in_place(m->topic->topic) != 0) return 0;
   int rc = sdm_table_modify(m->table, m->topic->topic, &c->edit, sdm_wall_ms());
   if (rc == 1) sdml_map_count_own(m, c->edit.status);
   c->dict->written = sdml_written_by(m, &c->edit);

@@ -45,7 +45,6 @@ static int table_append(lua_State *L) {
   sdml_topic *t = sdml_topic_self(L, &now);
   if (w.until != 0 && now >= w.until) return sdml_false(L);
   if (t->store->has_clock) w.until = 0;
-  sdml_note_write(L, t);
   sdml_map *m = lua_toboolean(L, 6) ? sdml_map_check(L, 6) : NULL;
   int32_t preferred = lua_toboolean(L, 7) ? (int32_t)lua_tointeger(L, 7) : SDM_ANY_PARTITION;
   sdml_append_options o = {

@@ -221,9 +221,6 @@ static int buffer_commit(lua_State *L) {
   sdml_store *store = b->store->has_clock ? sdml_store_check(L, 2) : b->store;
   int64_t now = lua_gettop(L) > 2 ? lua_tointeger(L, 3) : sdml_now(L, 2, store);
   if (b->store->closed) sdml_use_after_close(L, "store");
-  if (b->store->watched == L) {
-    sdml_note_watched_write(b->store, sdm_transaction_first_written(b->tx));
-  }
   int rc = sdm_transaction_commit(b->tx, now);
   if (rc != SDM_COMMIT_DONE) return push_result(L, rc);
   sdml_pushint(L, rc);
@@ -326,7 +323,7 @@ int sdml_ffi_transaction_add_integer(const buffer *b, const sdml_topic *t, const
 }
 
 int sdml_ffi_transaction_commit(const buffer *b) {
-  if (!is_plain(b) || b->store->watched) return SDML_TRANSACTION_DECLINED;
+  if (!is_plain(b)) return SDML_TRANSACTION_DECLINED;
   int rc = sdm_transaction_commit(b->tx, sdml_last_now(b->store));
   bool is_flush_due = rc == SDM_COMMIT_DONE && sdm_transaction_is_flush_due(b->tx);
   return is_flush_due ? SDML_TRANSACTION_FLUSH_DUE : rc;

@@ -76,9 +76,6 @@ int sdm_transaction_commit(sdm_transaction *tx, int64_t now);
 size_t sdm_transaction_records(const sdm_transaction *tx, const sdm_topic *t,
                                const sdm_record **records, const int32_t **partitions);
 
-/* The topic of its first record, or NULL. */
-const sdm_topic *sdm_transaction_first_written(const sdm_transaction *tx);
-
 bool sdm_transaction_is_flush_due(const sdm_transaction *tx);                /* by flush.messages */
 int sdm_transaction_begin_flush_due(const sdm_transaction *tx, int64_t now); /* on a thread */
 int sdm_transaction_flush_due(const sdm_transaction *tx, int64_t now);

@@ -58,6 +58,11 @@ function bypass.check_nesting(life)
   if is_guarded(life) then usage.raise(mistakes.note(NESTED)) end
 end
 
+--- Whether the running code was called by the library, in a suspension that began after the epoch.
+---@param epoch integer
+---@return boolean
+function bypass.is_suspended_since(epoch) return (suspended[running()] or 0) > epoch end
+
 --- Lets the running coroutine write, although it may be in a transaction's function.
 ---@return integer? outer for `resume`
 function bypass.suspend()

@@ -1,6 +1,6 @@
 -- Usage errors that are mistakes of the program, whichever record it was handling: a missing unit,
--- a missing partition, or a write that bypasses a transaction. They would fail every record, so
--- they never make a dead letter.
+-- a missing partition, a write that bypasses a transaction or an exactly-once commit, or one to a
+-- job's own input. They would fail every record, so they never make a dead letter.
 --
 -- Only the message survives a script's `assert` or `error`, so each mistake is recorded where it is
 -- found. The text of a record can therefore not pass for one.

@@ -4,6 +4,7 @@
 -- Unusual arguments and all failures go to the ordinary functions by tail calls, so that results
 -- and error positions are the same on every Lua.
 local core = require "sediment.core"
+local watched_writes = require "sediment.base.watched_writes"
 
 local compiled = {}
 
@@ -40,6 +41,10 @@ local function new_append()
     "void *, const char *, int, const char *, int, int *")
   local partition = compiled.ffi.new "int[1]"
 
+  local function fail(topic, ...)
+    return watched_writes.note(core.life(topic), "append", topic, ...)
+  end
+
   return function(self, key, value, options)
     if type(options) == "nil" and type(self) == "userdata" and getmetatable(self) == Topic then
       -- Compares types, because a NULL pointer equals nil.
@@ -48,7 +53,7 @@ local function new_append()
       if key_size and value_size then
         local offset = append(self, key, key_size, value, value_size, partition)
         if offset >= 0 then return offset, partition[0] end
-        if offset ~= DECLINED then return failure(offset) end
+        if offset ~= DECLINED then return fail(self, failure(offset)) end
       end
     end
     return plain(self, key, value, options)

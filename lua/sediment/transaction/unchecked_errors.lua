@@ -26,13 +26,13 @@ end
 
 --- Returns the first failure, and then as transient.pcall.
 ---@param f function
----@param argument any
+---@param ... any
 ---@return string|false, boolean, any, any, any
-function unchecked_errors.call(f, argument)
+function unchecked_errors.call(f, ...)
   local thread = running()
   local outer = watched[thread]
   watched[thread] = false
-  local ok, first, second, third = transient.pcall(f, argument)
+  local ok, first, second, third = transient.pcall(f, ...)
   local first_failure = watched[thread]
   watched[thread] = outer
   return first_failure, ok, first, second, third

@@ -77,9 +77,9 @@ local ENTANGLED = "on_change has used a key of table %s after a write that was t
 ---@field since integer the checkpoint of base/transient.lua from which its writes are made
 ---@field lost_write? string the first transient failure of one, which the script may have ignored
 ---@field tables table<table, true> the open tables of the script
----@field unchecked table<string, string>|false with the next: see unchecked_errors.lua
+---@field calls? sediment.job.script_calls unless the job has views
+---@field unhandled? string the failure of a write that on_change has made between those calls
 ---@field life table of the store
----@field reported table<string, true>
 ---@field transactions table stands in for a store's life in consumer/claims.lua
 ---@field followers table[] the script's tables that work in the background
 ---@field pace? fun()|false lets other coroutines run during long work
@@ -99,7 +99,7 @@ function Outbox.new(store)
     store = store, life = life, is_local = is_local, now = now, targets = {},
     writes = {}, length = 0, bytes = 0, conditions = {}, callback_writes = {}, undone = 0,
     callbacks = {}, failures = {}, is_muted = false, is_sending = false, borrowed = Borrowed.new(),
-    edits = {}, edit_count = 0, may_edit = false, unchecked = false, reported = {},
+    edits = {}, edit_count = 0, may_edit = false,
     since = transient.checkpoint(), followers = {}, tables = setmetatable({}, WEAK_KEYS),
     -- A missing field would be looked up in the class for each record.
     thread = false, on_full = false, observed = false, has_callbacks = false, pace = false,
@@ -113,6 +113,7 @@ end
 function Outbox:target(name, topic)
   local target = self.targets[name] or Target.new(self.store, name, self.now, self.is_local)
   self.targets[name], target.topic = target, topic
+  target.is_implied_input = self.calls ~= nil and self.calls.implied_inputs[name] == true
   target:configure()
   return target
 end
@@ -124,6 +125,25 @@ end
 function Outbox:fail(message)
   self.failure = message
   usage.raise(message)
+end
+
+local function is_foreign_call(self)
+  return self.is_paused or self.thread and self.thread ~= coroutine.running()
+end
+
+--- Call it with the failure that a write of the script is about to return. Returns that.
+---@param method string
+---@param topic? string
+---@param message string
+---@param code? string
+---@return nil, string, string?
+function Outbox:note_failure(method, topic, message, code)
+  if transient.is(message, self.since) then self.lost_write = self.lost_write or message end
+  local calls = not (self.is_muted or is_foreign_call(self)) and self.calls
+  if not calls then return nil, message, code end
+  local failure = calls:note_failure(method, topic, message, code)
+  if not calls.is_calling then self.unhandled = self.unhandled or failure end
+  return nil, message, code
 end
 
 --- Raises unless the caller may write now.
@@ -138,6 +158,7 @@ end
 
 local function push(self, target, key, value, extra, size)
   self:check_caller()
+  if target.is_implied_input then self.calls:check_output(target.name) end
   -- A transaction of the program's own store would not undo this write.
   if self.life.run then bypass.check_write(self.life, target.name) end
   if self.on_full then

@@ -31,6 +31,7 @@ local BATCH_FRAMING, DEADLINE_BYTES, NUMBER_BYTES = 100, 40, 24
 ---@field noted integer no view has read that list beyond this index
 ---@field has_skew? boolean another writer has changed what a transaction has only read
 ---@field has_windows? boolean
+---@field is_implied_input boolean the job reads it only because the script has no `from`
 ---@field has_vague_condition? boolean an `if_offset` may have meant an earlier uncommitted write
 ---@field writer? table a table that the commit in flight writes through
 ---@field updated? table that of the last commit, which shows it

@@ -5,7 +5,6 @@ local bypass = require "sediment.base.bypass"
 local claims = require "sediment.consumer.claims"
 local conditions = require "sediment.job.output.conditions"
 local freshness = require "sediment.table.kv.freshness"
-local unchecked_errors = require "sediment.job.output.unchecked_errors"
 local ranges = require "sediment.transaction.ranges"
 local tables = require "sediment.job.output.table"
 local transaction = require "sediment.transaction"
@@ -101,7 +100,7 @@ function Attempt:append(topic, ...)
 end
 
 function Attempt:note_failure(message, code)
-  unchecked_errors.note(self.outbox, "transaction", nil, message, code)
+  self.outbox:note_failure("transaction", nil, message, code)
 end
 
 function Attempt:has_written() return self.outbox.length > self.length end

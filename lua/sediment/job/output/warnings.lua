@@ -1,13 +1,10 @@
 -- Warns once about each output topic of an exactly-once job that is likely to be wrong.
-local check = require "sediment.base.check"
 local errors = require "sediment.base.errors"
 
 local must = errors.must
 
 local output_warnings = {}
 
-local IS_INPUT = "the job writes to topic '%s', which it also reads; " ..
-  "list its input topics in the script's `from`"
 local HAS_RECORDS = "group '%s' has no commits of this job, but its output topic '%s' " ..
   "already has records; if the job has run before, it may now repeat them"
 local IS_REPEATED = "--from starts the job again, but its output topic '%s' still has " ..
@@ -56,9 +53,6 @@ end
 
 local function check_first_output(output, target)
   local run = output.run
-  if not run.script.from and check.contains(run.script.reads, target.name) then
-    run.notify(IS_INPUT:format(target.name), "warning")
-  end
   local warning = repetition_warning(output, target)
   if warning and output_warnings.has_records(target.topic, run.is_cluster) then
     run.notify(warning, "warning")
