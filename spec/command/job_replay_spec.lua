@@ -483,9 +483,11 @@ describe("an exactly-once job", function()
     assert.same({ "1\n", "2\n", "2\n" }, { (run()), (run()), (run()) })
   end)
 
-  it("warns if it writes to a topic that it reads by default", function()
+  it("stops if it writes to a topic that it reads by default", function()
     write(COUNT, "topics = { 't', 'out' }")
-    assert.matches("warning: the job writes to topic 'out'", (select(2, commands.run "-q")))
+    local _, complaint, status = commands.run "-q"
+    assert.matches("the job writes to topic 'out'", complaint)
+    assert.equal(1, status)
     write(COUNT, "from = { 't', 'out' }")
     assert.same({ "", "", 0 }, { commands.run "-q" })
   end)

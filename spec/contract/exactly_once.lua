@@ -74,6 +74,7 @@ it("aborts a transaction that writes and returns nil and a message", function()
       return nil, "no funds"
     end)
     if r.value == "1" then assert(out:append(r.key, message .. ": " .. code)) end
+    return true
   end]]
   assert.same({ "", "", 0 }, { run() })
   assert.equal("no funds: aborted", values "out")

@@ -105,7 +105,9 @@ it("sees in its tables what the previous instance has committed during init", fu
   end
   local old = start(script(function() end))
   assert(input:append("k", 1) and old:wait(PATIENCE_MS))
-  local function advance() assert(input:append("k", 1) and old:wait(PATIENCE_MS)) end
+  local function advance()
+    assert(support.aside(input, "append", "k", 1) and old:wait(PATIENCE_MS))
+  end
   local new = start(script(contract.kind == "cluster" and advance or function() end))
   if contract.kind ~= "cluster" then advance() old:close() end
   assert(new:wait(PATIENCE_MS) and input:append("k", 1))
@@ -120,7 +122,7 @@ it("notices if another writer changes a key that it has read and written", funct
     local sum = (counts:get "k" or 0) + 1
     if r.value ~= "alone" then
       local other = assert(store:table(names.counts))
-      assert(other:put(r.value, 100) and other:close())
+      assert(support.aside(other, "put", r.value, 100) and other:close())
     end
     assert(counts:put("k", sum) and counts:delete "k" and counts:put("k", sum))
   end

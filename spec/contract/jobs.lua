@@ -61,6 +61,7 @@ end)
 it("holds a record for an idle input, and ticks meanwhile", function()
   assert(a:append("k", "second", { timestamp = 2, partition = 0 }))
   write(([[order = "timestamp", idle_ms = 3600000, checkpoint = true, tick_ms = 20,
+    from = { %q, %q },
     init = function(_, store) B, A = store:topic %q, store:topic %q end,
     on_record = function(r) print(r.value) end,
     on_tick = function(state, now)
@@ -70,7 +71,8 @@ it("holds a record for an idle input, and ticks meanwhile", function()
       for _, t in ipairs { 1, 3 } do assert(B:append("k", "b" .. t, { timestamp = t })) end
       assert(A:append("k", "a3", { timestamp = 3, partition = 1 }))
     end,
-    on_done = function(state) print(state.ticks >= 5) end]]):format(names[2], names[1]))
+    on_done = function(state) print(state.ticks >= 5) end]]
+  ):format(names[1], names[2], names[2], names[1]))
   local pipe, pid = scripts.start_sediment(arguments "--follow")
   local first, second = pipe:read "*l", pipe:read "*l"
   os.execute("kill " .. pid)

@@ -1,6 +1,7 @@
 -- The background work of one process, which nobody restarts or repairs: five jobs, a queue, a
 -- mirror and two following tables. Its loop runs only during a step. operations/unattended.lua
 -- disturbs it, and checks its results.
+local bypass = require "sediment.base.bypass"
 local exhaust = require "exhaust"
 local lfs = require "lfs"
 local new_loop = require "lifecycle.loop"
@@ -25,7 +26,9 @@ local function counter(self)
     on_record = function(record)
       assert(counts:incr(record.key, 1, { init = 0 }))
       if not self.has_other_writer then return end
-      assert(self.counts:put(record.key, self.counts:get(record.key) or 0))
+      -- As another program would, between the job's read and its commit.
+      local other = self.counts
+      assert(bypass.allow(other.put, other, record.key, other:get(record.key) or 0))
     end,
   }
 end

@@ -93,8 +93,10 @@ describe("in nginx", function()
           assert(counts:incr("k", 1, { init = 0 }))
           if record.value == "first" or resets == 0 then return end
           resets = resets - 1
-          -- In the script's own coroutine, the job would also warn of the write.
-          coroutine.wrap(function() assert(store:topic("counts"):append("k", 0)) end)()
+          -- The job rejects such a write of its script, so another request makes it.
+          local is_written
+          ngx.timer.at(0, function() is_written = store:topic("counts"):append("k", 0) end)
+          repeat ngx.sleep(0.001) until is_written
         end,
       })
       assert(job:wait(60000) and store:topic("t"):append("k", "second"))

@@ -117,6 +117,7 @@ describe("a transaction whose function returns nil and a message", function()
       on_record = function(_, db)
         assert(db.seen:put("k", "kept"))
         results = { own:transaction(function() return nil, db.seen:put("k", "lost") and "no" end) }
+        return true
       end,
     })
     assert.same({ nil, "no", "aborted" }, results)
