@@ -1,6 +1,7 @@
 -- A job of store:job whose script's file fails outside `on_batch`.
 local disk = require "disk"
 local fixture = require "job.files.fixture"
+local support = require "support"
 
 local EXPORT, await_retry, committed = fixture.EXPORT, fixture.await_retry, fixture.committed
 local exported, fill_disk, free_disk = fixture.exported, fixture.fill_disk, fixture.free_disk
@@ -68,6 +69,19 @@ describe("a script file of store:job whose output fails", function()
     fill_disk()
     local init = "init = function() assert(out:write 'header;':flush()) end, "
     resumes(start(write(APPENDING, init .. EXPORT)), "header;123")
+  end)
+
+  it("resumes after a failure in a window's function", function()
+    support.now = support.now + 1000
+    assert(input:append(nil, "later"))
+    fill_disk()
+    local job = start(write(APPENDING, [[windows = { w = { size_ms = 1000, grace_ms = 0,
+      on_close = function() assert(out:write 'closed':flush()) end } },
+      on_record = function(r, state) state.w:add('k', r, function() return 1 end) end]]))
+    assert.matches("nothing is committed", await_retry(job))
+    free_disk()
+    assert(job:wait(60000))
+    assert.equal("closed", exported())
   end)
 
   it("counts each record once in a table", function()
