@@ -66,13 +66,14 @@ describe("a job", function()
     end)
   end
 
-  it("warns if an input has gained partitions, unless it has an order", function()
+  it("without state warns if an input has gained partitions, unless it has an order", function()
     assert(store:topic("u", {}))
-    local fields = script { topics = { "u", "t" }, on_record = type }
+    local fields = { group = "g", topics = { "u", "t" }, on_record = type }
     assert.equal("", warnings(fields))
     assert(input:alter { partitions = 2 })
     assert.matches("^topic 't' has gained partitions[^\n]*$", warnings(fields))
-    assert.equal("", warnings(script(fields, { order = "timestamp" })))
+    fields.order = "timestamp"
+    assert.equal("", warnings(fields))
   end)
 
   it("commits although a table that its transaction has only read is recreated", function()

@@ -166,16 +166,6 @@ local function note_success(world, job, state)
   for _, name in ipairs(job.inputs) do model.mark_read(world.stored.topics[name], job.read) end
 end
 
-local function check_growth(world, job, errors)
-  local has_grown = false
-  for _, name in ipairs(job.inputs) do
-    has_grown = has_grown or #world.stored.topics[name].counts > 1
-  end
-  if has_grown ~= (errors:find "has gained partitions" ~= nil) then
-    fault("the job is wrong about added partitions: %s", errors)
-  end
-end
-
 local CHOICES = { from = "--from=earliest", keep = "--keep-state" }
 
 --- `choice` is the operator's answer if the previous run stopped. `while_running(process)` must
@@ -205,10 +195,9 @@ local function run(world, step, while_running)
   job.kept = job.kept and not reset
   local state = check_state(world, job, output, errors)
   local must_warn = flags.expired and job.ran and not (job.may_reset or job.uncertain or choice)
-  if must_warn and not errors:gsub("[^\n]*gained partitions[^\n]*", ""):find "warning" then
+  if must_warn and not errors:find "warning" then
     fault("the job did not warn about records that expired unread: %s", errors)
   end
-  if not while_running then check_growth(world, job, errors) end
   note_success(world, job, state)
 end
 
