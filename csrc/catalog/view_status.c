@@ -3,5 +3,5 @@
 #include <stddef.h>
 
 const char *const SDM_VIEW_STATUSES[] = {
-    "none", "ready", "new", "failing", "unsaved", "stopped", "removed", NULL,
+    "none", "filled", "ready", "new", "failing", "unsaved", "stopped", "removed", "refilling", NULL,
 };

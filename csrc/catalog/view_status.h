@@ -8,12 +8,14 @@
 /* Above SDM_VIEW_READY, a read may have to raise an error. */
 typedef enum sdm_view_status : int32_t {
   SDM_VIEW_NONE,
+  SDM_VIEW_FILLED, /* no view, but a table with which its job has caught up */
   SDM_VIEW_READY,
   SDM_VIEW_NEW,
   SDM_VIEW_FAILING,
   SDM_VIEW_UNSAVED,
   SDM_VIEW_STOPPED,
   SDM_VIEW_REMOVED,
+  SDM_VIEW_REFILLING, /* no view, but a table that its job has emptied */
 } sdm_view_status;
 
 /* The name of each status, and then NULL. */

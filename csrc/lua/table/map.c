@@ -91,7 +91,7 @@ static int map_entry(lua_State *L) {
   if (!f) return -2;
   sdm_table_entry e;
   int rc = sdm_table_find(f, key, (size_t)key_size, &e);
-  bool is_no_view = is_checked && m->topic->topic->entry.view_status == SDM_VIEW_NONE;
+  bool is_no_view = is_checked && m->topic->topic->entry.view_status <= SDM_VIEW_FILLED;
   if (!is_no_view && sdml_map_is_doubtful(m)) return -2;
   if (rc != 1 || e.value_size > capacity) return rc == 0 ? -1 : -2;
   if (e.deadline != 0) {

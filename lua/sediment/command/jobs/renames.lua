@@ -1,5 +1,6 @@
 -- A script without a group is named after its file, so a rename would make it a new job that reads
--- its input again. Each run records its file and its text, by which a first run recognizes that.
+-- its input again, and two files of one name would share a position. Each run records its file and
+-- its text, by which a later run recognizes both.
 local address = require "sediment.base.address"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
@@ -22,6 +23,10 @@ this script has run as %s, which is gone; under its new name it would read its i
   choose one:
     add group = %s to the script, or pass --group, to resume that job
     --from earliest  starts a new job, which handles every record again]]
+
+local SAME_NAME = [[
+the job %s last ran from %s, which is another script; both would share one position
+  give this one a group of its own, or add group = %s to it to resume that job]]
 
 -- Symbolic links are kept: after a deployment has switched one, the old file still exists.
 local function absolute(path)
@@ -86,14 +91,31 @@ local function reject_rename(store, scripts, digest)
   end
 end
 
+local function read_script(path)
+  local file = io.open(path, "rb")
+  local content = file and file:read "*a"
+  if file then file:close() end
+  return content
+end
+
+-- A script whose earlier file is gone, or has the same text, was only moved.
+local function reject_same_name(script, group, value)
+  local path = value:match "^%S+ (.*)$"
+  local other = path and read_script(path)
+  if not other or other == read_script(script.path) then return end
+  local name = ("%q"):format(group)
+  errors.fail("policy", SAME_NAME:format(name, text.escaped(path), name))
+end
+
 -- The job must still run on a full disk, which it may free, and without access to the topic.
 local function tolerate(given, f)
-  local _, message = errors.catch(f)
-  if message and not given.quiet then text.complain("sediment run", UNRECORDED:format(message)) end
+  local _, message, code = errors.catch(f)
+  local is_reported = message and not given.quiet and code ~= "unauthorized"
+  if is_reported then text.complain("sediment run", UNRECORDED:format(message)) end
   return not message
 end
 
---- Raises if the script was only renamed, and otherwise records it.
+--- Raises if the script was only renamed or has the name of another, and otherwise records it.
 ---@param store sediment.store
 ---@param script table
 ---@param given table the command line
@@ -103,12 +125,13 @@ function renames.check(store, script, given)
   if given.group or not script.is_named_by_file then
     return is_local and errors.catch(open_local, store, group) -- Its commits keep their record.
   end
-  -- On a cluster, a job that may repeat records anyway is spared the internal topic.
-  if not (is_local or script.exactly_once) then return end
   local open, digest = is_local and open_local or open_cluster, digest_of(script, given.arguments)
   local value, scripts, record = digest .. " " .. absolute(script.path), {}, nil
   if not tolerate(given, function() scripts, record = open(store, group, value) end) then return end
   if scripts[group] == value then return end
+  if scripts[group] and has_commits(store, group) then
+    reject_same_name(script, group, scripts[group])
+  end
   local resumes = (given.from or "committed") == "committed"
   if resumes and not has_commits(store, group) then reject_rename(store, scripts, digest) end
   tolerate(given, record)

@@ -151,7 +151,7 @@ function exactly_once.end_replay(self)
   replay_rules.check_reads(output.history, run.script.dead_letter)
   if replay.missed then missed_deletions.confirm(run, replay.missed) end
   local objection = replay:objection(is_empty(run.state))
-  if objection and not run.options.keep_state then
+  if objection and not (run.options.keep_state or run.options.force and replay.doubt) then
     if self.saves_replay then errors.must(self.file:remove()) end
     replay_rules.reject_state(objection)
   end

@@ -10,6 +10,7 @@ local core = require "sediment.core"
 local errors = require "sediment.base.errors"
 local exactly_once = require "sediment.job.checkpoint.exactly_once"
 local job_script = require "sediment.job.script"
+local other_writers = require "sediment.job.commit.other_writers"
 local partitions = require "sediment.job.input.partitions"
 local position = require "sediment.topic.position"
 local proposal = require "sediment.job.checkpoint.proposal"
@@ -134,6 +135,21 @@ function Checkpoint:resume(start)
   return must_claim(self, saved)
 end
 
+--- `exactly_once` implies a checkpoint, so such a script may have no state.
+---@param saved? sediment.job.saved
+---@return boolean
+function Checkpoint:has_state(saved)
+  local run = self.run
+  if not run.output or run.windows or not job_script.is_empty_state(run.state) then return true end
+  return next(saved and saved.own or run.output.state_topics.marks) ~= nil
+end
+
+--- A job that has commits may have shared the table before format 6.
+---@param target sediment.job.target
+function Checkpoint:check_first_write(target)
+  if self.run.output.lacks_commits then other_writers.check(self.run, target) end
+end
+
 --- Returns the function to call for each record.
 ---@param script table
 ---@return function
@@ -189,6 +205,7 @@ local function metadata_of(self, extra)
   local saved = resume.settings(script) --[[@as table]]
   saved.positions = checkpoint_file.encode_positions(positions.by_topic)
   saved.caught_up, saved.incomplete_log = positions.caught_up, positions.incomplete_log
+  saved.was_caught_up = positions:has_been_caught_up()
   saved.group, saved.file, saved.digest = run.options.group, script.file, script.digest
   saved.rebuild, saved.anchors = script.rebuild, self.paths
   saved.resetting = run:is_starting_again() or nil

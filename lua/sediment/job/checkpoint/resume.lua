@@ -3,7 +3,10 @@
 local check = require "sediment.base.check"
 local checkpoint_file = require "sediment.job.checkpoint.file"
 local errors = require "sediment.base.errors"
+local job_script = require "sediment.job.script"
 local partitions = require "sediment.job.input.partitions"
+local rebuild = require "sediment.job.commit.rebuild"
+local stop = require "sediment.job.commit.stop"
 
 local resume = {}
 
@@ -15,6 +18,7 @@ local STOP = [[
     --from earliest  discards the state and starts again from what the log holds]]
 local KEEP = "--keep-state     keeps the state and continues"
 local RESTORE = "restore the file from a backup, which keeps the state"
+local FROM = "--from replaces the checkpoint"
 local UNREADABLE = "cannot read the checkpoint: %s\n  (--from earliest starts over)"
 local OTHER_FILE = "the checkpoint was written by %s, not by %s; if these are " ..
   "different jobs, give each its own group"
@@ -81,6 +85,30 @@ local function keep_state(run, saved, reason)
   return saved, reason
 end
 
+local function find_loss(run, saved)
+  if saved.incomplete_log then return rebuild.EXPLANATIONS[saved.incomplete_log] end
+  for _, input in ipairs(run.positions.inputs) do
+    local at = partitions.find(saved.positions, input)
+    local loss = at and at.offset > (at.first or 0) and rebuild.find_deleted(run, input, at)
+    if loss then return loss end
+  end
+  return nil
+end
+
+-- Raises if the run would discard a state for good. The file must be just past its metadata.
+local function check_loss(checkpoint, saved, reason)
+  local run = checkpoint.run
+  local loss = not run.options.force and find_loss(run, saved)
+  if not loss or job_script.is_empty_state(checkpoint.file:decode {}) then return end
+  stop.for_loss(reason, "checkpoint", loss)
+end
+
+local function read_metadata(file)
+  local saved = file:decode {}
+  saved.positions = checkpoint_file.decode_positions(saved.positions)
+  return saved
+end
+
 --- Loads the checkpoint's metadata, unless the run is to start from an empty state. Raises if it
 --- must stop.
 ---@param checkpoint sediment.checkpoint
@@ -88,14 +116,17 @@ end
 ---@return string? reason what has changed: with `saved`, --keep-state overrides it
 function resume.load(checkpoint)
   local run, script = checkpoint.run, checkpoint.run.script
-  if run.from ~= nil then return nil, "--from replaces the checkpoint" end
   local loaded, message, code = checkpoint.file:load()
+  if run.from ~= nil then
+    if loaded then check_loss(checkpoint, read_metadata(checkpoint.file), FROM) end
+    return nil, FROM
+  end
   if code == "not_found" then return nil, run.interruption or explain_absence(run) end
   if code == "corrupt" then return nil, discard_corrupt(run, message) end
   if not loaded then errors.fail(code, UNREADABLE, message) end
 
-  local saved = checkpoint.file:decode {}
-  saved.positions, checkpoint.previous = checkpoint_file.decode_positions(saved.positions), saved
+  local saved = read_metadata(checkpoint.file)
+  checkpoint.previous = saved
   if saved.file and script.file and saved.file ~= script.file then
     run.notify(OTHER_FILE:format(saved.file, script.file), "warning")
   end
@@ -103,7 +134,10 @@ function resume.load(checkpoint)
   reason = reason or run.positions:obstacle(saved) or run.interruption
   if not reason then return saved end
   if run.options.keep_state then return keep_state(run, saved, reason) end
-  if setting == "schema" then return nil, reason end
+  if setting == "schema" then
+    check_loss(checkpoint, saved, reason)
+    return nil, reason
+  end
   local loss = run.positions:loss(saved)
   if loss then errors.fail("policy", STOP, reason, loss, KEEP) end
   return nil, reason

@@ -45,6 +45,10 @@ function GroupPositions:is_at_end() return self.run.source:is_done() end
 ---@return integer?
 function GroupPositions:committed(topic, p) return self.run.source:committed(topic, p) end
 
+--- A job without state continues past deleted records, since that limit was asked for.
+---@return boolean
+function GroupPositions.needs_each_record() return false end
+
 ---@param handled? sediment.job.offsets
 function GroupPositions:commit(handled)
   local source = self.run.source

@@ -28,6 +28,17 @@ function rebuild.skipped(run, positions)
   end
 end
 
+--- Returns which of the records that a state has counted are no longer in a partition, or nil. A log
+--- that cannot be read proves nothing, and must not keep --from from getting past it.
+---@param run sediment.job.run
+---@param input sediment.job.partition
+---@param at? sediment.job.position
+---@return string?
+function rebuild.find_deleted(run, input, at)
+  if at and errors.catch(partitions.replaced, input, at) then return nil end
+  return (errors.catch(partitions.loss, input, at and at.first or 0, run.script.rebuild == false))
+end
+
 --- Returns "hooks" if the tables have rows that no record has caused. A job whose `on_record`
 --- writes nothing keeps only notes about its external output in them.
 ---@param script table

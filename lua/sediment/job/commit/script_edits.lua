@@ -2,14 +2,14 @@
 local has_records = require("sediment.job.output.warnings").has_records
 local is_emptied = require("sediment.job.declared").is_emptied
 local job_commit = require "sediment.metadata.job_commit"
+local stop = require "sediment.job.commit.stop"
 
 local script_edits = {}
 
-local REMEDY = "; if that is not intended, start the job again with --from earliest"
 local ADDED_TABLE = "table '%s' was declared after the job's first records, so it " ..
-  "lacks what they would have written" .. REMEDY
+  "would lack their results"
 local NEW_INPUT = "the script reads topic '%s' in place of '%s', whose records its " ..
-  "tables still count" .. REMEDY
+  "tables still count"
 
 local function has_read(by_topic)
   for _, positions in pairs(by_topic) do
@@ -19,13 +19,15 @@ local function has_read(by_topic)
   end
 end
 
-local function warn_of_new_input(run, record)
-  if not (record.former_input and next(record.outputs)) then return end
-  for _, topic in ipairs(run.script.reads) do
-    if not record.inputs[topic] then
-      run.notify(NEW_INPUT:format(topic, record.former_input), "warning")
-    end
+--- Describes an input that the script reads in place of an earlier one.
+---@param run sediment.job.run
+---@param record sediment.job.record_keeper
+---@return string?
+function script_edits.replaced_input(run, record)
+  for _, topic in ipairs(record.former_input and run.script.reads or {}) do
+    if not record.inputs[topic] then return NEW_INPUT:format(topic, record.former_input) end
   end
+  return nil
 end
 
 --- Whether a table that the script lacked when it started again, as by a typo, is back in time.
@@ -43,7 +45,7 @@ function script_edits.has_stale_table(run, record, positions)
   end
 end
 
---- Warns once of each, since both can be intended. Call it after `init`.
+--- Stops the job before it first writes a table that was added. Call it after `init`.
 ---@param run sediment.job.run
 ---@param record sediment.job.record_keeper
 ---@param start sediment.job.start
@@ -51,10 +53,10 @@ end
 function script_edits.watch(run, record, start)
   local outbox, known, added = run.output.outbox, {}, {}
   local declared = start.action ~= "start again" and record.words.declared or nil
-  if declared then warn_of_new_input(run, record) end
-  local tables = start.saved and has_read(start.saved.positions) and run.script.tables or {}
+  local is_checked = start.saved and has_read(start.saved.positions) and not run.options.keep_state
+  local tables = is_checked and run.script.tables or {}
   for name, target in pairs(outbox.targets) do
-    local is_added = tables[name] and not job_commit.set_of(declared)[name]
+    local is_added = tables[name] and not (job_commit.set_of(declared)[name] or record.exempt[name])
       -- A job without exactly_once has no record, but may have written the table by itself.
       and (declared or record.last_serial == 0 and not has_records(target.topic, run.is_cluster))
     if is_added then added[name] = target else known[name] = target.has_table end
@@ -62,8 +64,7 @@ function script_edits.watch(run, record, start)
   return function(marks)
     for name, target in pairs(added) do
       if target.has_output and outbox:has_written(target, 0) then
-        added[name], known[name] = nil, true
-        run.notify(ADDED_TABLE:format(name), "warning")
+        stop.for_mismatch(ADDED_TABLE:format(name))
       end
     end
     local names = {}

@@ -20,6 +20,15 @@ local TABLE_CHOICES = HEAD .. "  its tables are unchanged; choose one:\n%s" .. [
                      it also empties the declared tables that the job writes, unless they have keep
     --from latest    does the same, but skips what the log holds]]
 
+local MISMATCH = HEAD .. "  nothing has changed; undo the cause, or choose one:\n%s" .. [[
+    --keep-state     continues with the state as it is
+    --from earliest  starts again, and rebuilds the tables from the whole log]]
+local SKIPPED = HEAD .. "  nothing has changed; --keep-state continues without those records"
+local DISCARDS = "%s, but the log cannot rebuild the %s: %s\n" ..
+  "  nothing has changed; undo that, or choose one:\n%s" ..
+  "    --force          starts again, and accepts that loss"
+local KEEP = "    give keep = true to each table whose rows must survive\n"
+
 ---@param reason string
 ---@param remedy string a way to continue without starting again
 ---@param can_rebuild? boolean starting again gives the right output, so that is offered first
@@ -32,6 +41,25 @@ end
 ---@param can_rebuild? boolean
 function stop.with_tables(reason, can_rebuild)
   errors.fail("policy", TABLE_CHOICES, reason, can_rebuild and ON_RESET or "")
+end
+
+--- For tables that do not match the script or its group.
+---@param reason string
+---@param advice? string a further way out
+function stop.for_mismatch(reason, advice)
+  errors.fail("policy", MISMATCH, reason, advice and "    " .. advice .. "\n" or "")
+end
+
+--- For records that were removed before the job read them.
+---@param reason string
+function stop.for_skipped_records(reason) errors.fail("policy", SKIPPED, reason) end
+
+--- For a start that would discard a state for good.
+---@param reason string why the job would start again
+---@param state "tables"|"checkpoint"
+---@param loss string
+function stop.for_loss(reason, state, loss)
+  errors.fail("policy", DISCARDS, reason, state, loss, state == "tables" and KEEP or "")
 end
 
 return stop

@@ -1,9 +1,10 @@
--- Warns when a run skips records because retention or delete_records removed them before they were
--- read. It compares the offsets that are delivered, which also shows the gaps of compaction.
+-- Notices when a run skips records because they were removed before it read them. It compares the
+-- offsets that are delivered. A job with a state then stops, and any other warns.
 local core = require "sediment.core"
+local stop = require "sediment.job.commit.stop"
 
-local DELETED = "%s-%d: offsets %.0f to %.0f were deleted before they were read; " ..
-  "the run skips these expired records"
+local DELETED = "%s-%d: offsets %.0f to %.0f were deleted before they were read"
+local SKIPS = "; the run skips these expired records"
 local COMPACTED = "compaction has removed records of topic '%s' before the job read " ..
   "them, so its results lack them; set min.compaction.lag.ms to the longest time between its runs"
 
@@ -12,7 +13,7 @@ local COMPACTED = "compaction has removed records of topic '%s' before the job r
 ---@field expected sediment.job.offsets where the next read begins if nothing is skipped
 ---@field needs_all boolean the job also depends on the records that newer ones supersede
 ---@field is_compacted table<string, true> the topics that this was reported for
-local SkippedRecords = { DELETED = DELETED }
+local SkippedRecords = {}
 SkippedRecords.__index = SkippedRecords
 
 ---@param run sediment.job.run
@@ -24,6 +25,17 @@ function SkippedRecords.new(run)
   return setmetatable(self, SkippedRecords)
 end
 
+---@param run sediment.job.run
+---@param topic string
+---@param p integer
+---@param from integer
+---@param to integer the first offset that is left
+function SkippedRecords.report_deleted(run, topic, p, from, to)
+  local message = DELETED:format(topic, p, from, to - 1)
+  if run.positions:needs_each_record() then stop.for_skipped_records(message) end
+  run.notify(message .. SKIPS, "warning")
+end
+
 -- A cluster cannot tell such a gap from the markers of transactions. One at the log end is that of
 -- a purged tombstone, which stops the job.
 local function check_compaction(self, topic, p, from, to)
@@ -32,6 +44,10 @@ local function check_compaction(self, topic, p, from, to)
   local start, log_end, _, cleaned = core.bounds(source:log(topic, p))
   if not start or to >= log_end then return end
   if math.max(from, start) >= math.min(to, cleaned) then return end
+  local positions = self.run.positions
+  if positions:needs_each_record() and positions:has_been_caught_up() then
+    stop.for_skipped_records(COMPACTED:format(topic))
+  end
   self.is_compacted[topic] = true
   self.run.notify(COMPACTED:format(topic), "warning")
 end
@@ -54,7 +70,7 @@ local function observe(self, topic, p, offset, after, starts)
   local to = math.min(offset, starts[name])
   if to <= expected then return end
   expected = math.max(expected, positions:committed(topic, p) or 0)
-  if to > expected then self.run.notify(DELETED:format(topic, p, expected, to - 1), "warning") end
+  if to > expected then SkippedRecords.report_deleted(self.run, topic, p, expected, to) end
 end
 
 local function check_gaps(self, span)

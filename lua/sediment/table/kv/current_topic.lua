@@ -36,7 +36,7 @@ end
 function kv_topic.only_view(name, topic, message, code)
   local status
   if topic then status, message, code = core.view_status(topic) end
-  if status == "none" or code == "unknown_topic" then
+  if status == "none" or status == "refilling" or code == "unknown_topic" then
     return errors.catch(view_status.raise_unbuilt, name)
   end
   if not status then return nil, message, code end

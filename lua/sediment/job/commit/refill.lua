@@ -1,0 +1,61 @@
+-- Tells other programs whether a job's declared tables are complete, by the status of their topics
+-- (table/view_status.lua). From before the job empties a table until it has caught up, the status is
+-- `refilling`, and their reads raise. It is then `filled`, which only makes `ready()` true.
+local core = require "sediment.core"
+local declared = require "sediment.job.declared"
+local errors = require "sediment.base.errors"
+local tasks = require "sediment.scheduler.tasks"
+
+local refill = {}
+
+local function topic_of(run, name)
+  local store = run.options.store
+  return errors.unless("unknown_topic", store.topic, store, name)
+end
+
+local function is_refilling(topic) return core.view_status(topic) == "refilling" end
+
+--- Call it before the job empties its tables.
+---@param run sediment.job.run
+function refill.begin(run)
+  if run.is_cluster then return end
+  for name in pairs(declared.to_empty(run)) do
+    local topic = topic_of(run, name)
+    if topic then errors.must(tasks.set_view_status(topic, "refilling")) end
+  end
+end
+
+--- Lets the job itself read a table that it is refilling, or may take over.
+---@param job sediment.job.table_job
+---@param tbl table
+function refill.allow_reads(job, tbl)
+  local run = job.run
+  if run.is_cluster or run.views then return end
+  local has_option = run.options.keep_state or run.options.from
+  local may_take_over = has_option and declared.is_emptied(run.script, tbl.name)
+  if not (job.record.outputs[tbl.name] or may_take_over) then return end
+  if run.phase == "emptying" or is_refilling(tbl.topic) then tbl.is_unchecked = true end
+end
+
+local function announce(run, name)
+  local topic = topic_of(run, name)
+  if not topic then return end
+  if is_refilling(topic) then return errors.must(tasks.set_view_status(topic, "filled")) end
+  local is_own_table = (run.script.tables or {})[name] and core.view_status(topic) == "none"
+  -- On a full disk, the next run tries again.
+  if is_own_table and not core.is_filled(topic) then tasks.set_view_status(topic, "filled") end
+end
+
+--- Call it when all that the job has done is committed, which is durable.
+---@param job sediment.job.table_job
+function refill.end_if_caught_up(job)
+  local run = job.run
+  if run.is_cluster or run.views or run:is_starting_again() then return end
+  if not run.positions.has_read_backlog then return end
+  for name in pairs(run.output.history.outputs) do
+    if not job.announced[name] then announce(run, name) end
+    job.announced[name] = true
+  end
+end
+
+return refill
