@@ -51,3 +51,21 @@ describe("a view of another job's view", function()
     assert.matches("view shares fails on row 'o2'", message)
   end)
 end)
+
+describe("a job whose new input is a view that another job is about to create", function()
+  after_each(fixture.cleanup)
+
+  it("keeps its other views readable", function()
+    local store = fixture.begin()
+    put("orders", { o1 = { paid = 2 } })
+    local views = { kinds = { from = "orders", map = type } }
+    fixture.build(views, 1)
+    local first = assert(store:job(fixture.script({ added = views.kinds }, 1, "first")))
+    views.reader = { from = "added", map = type }
+    local second = assert(store:job(fixture.script(views, 2)))
+    assert(second:run(0))
+    assert.equal("table", fixture.get("kinds", "o1"))
+    assert(first:wait(60000) and second:wait(60000))
+    assert(first:close() and second:close())
+  end)
+end)
