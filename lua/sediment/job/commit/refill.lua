@@ -34,7 +34,9 @@ function refill.allow_reads(job, tbl)
   local has_option = run.options.keep_state or run.options.from
   local may_take_over = has_option and declared.is_emptied(run.script, tbl.name)
   if not (job.record.outputs[tbl.name] or may_take_over) then return end
-  if run.phase == "emptying" or is_refilling(tbl.topic) then tbl.is_unchecked = true end
+  if not (run.phase == "emptying" or is_refilling(tbl.topic)) then return end
+  tbl.is_unchecked = true
+  if tbl.map then core.map_ignore_status(tbl.map) end -- Its reads then keep their short paths.
 end
 
 local function announce(run, name)
