@@ -109,11 +109,13 @@ describe("a job whose hook writes a table", function()
     fails("policy", "on_tick or on_done", daily("on_done", "day2"))
   end)
 
-  it("starts again for a new schema, with a warning, and can then be rebuilt", function()
+  it("starts again for a new schema only with force, and can then be rebuilt", function()
     fill "ab"
-    run(daily("on_done", "day1"))
+    run(two_days "on_done")
     local without = script { schema = 2, tables = { copy = {}, daily = {} } }
-    assert.matches("cannot rebuild the old tables: on_tick or on_done", warnings(without))
+    fails("policy", "cannot rebuild the tables: on_tick or on_done .*'daily'", without)
+    assert.same({ day0 = "row", day1 = "row" }, contents "daily")
+    run(without, { force = true })
     miss_deletion()
     run(without)
     assert.same({ { b = "v", z = "v" }, {} }, { contents "copy", contents "daily" })
@@ -216,29 +218,35 @@ describe("a job that starts again", function()
       return script()
     end,
   } do
-    it("warns only if some of its input was deleted, after " .. name, function()
+    it("needs force only if some of its input was deleted, after " .. name, function()
       fill "abc"
       assert(drain(script()))
       assert.equal("", warnings(start()))
       assert(drain(script()) and input:delete_records(2))
-      assert.equal("the new state is incomplete: offsets 0 to 1 of t-0 were deleted",
-        warnings(start()))
+      local job, options = start()
+      fails("policy", "cannot rebuild the tables: offsets 0 to 1 of t%-0 were deleted", job, options)
+      assert.same({ a = "v", b = "v", c = "v" }, contents "copy")
+      assert.equal("", warnings(job, { from = options and options.from, force = true }))
+      assert.same({ c = "v" }, contents "copy")
     end)
   end
 
-  it("warns if its input was recreated, but not in a first run", function()
+  it("needs no force in a first run, or if its input was recreated", function()
     fill "ab"
     assert(input:delete_records(1))
     assert.equal("", warnings(script(), { from = "earliest" }))
     fill "c"
     assert(drain(script()) and store:delete_topic "t" and store:topic("t", {}))
-    assert.matches("is incomplete.*recreated", warnings(script(), { from = "earliest" }))
+    fails("policy", "recreated", script())
+    assert.equal("", warnings(script(), { from = "earliest" }))
+    assert.same({}, contents "copy")
   end)
 
-  it("does not call a rebuild incomplete after its group was renamed", function()
+  it("needs no force after it has rebuilt the table of a deleted group", function()
     fill "a"
-    assert(drain(script()) and drain(script { group = "new" }))
-    assert.not_matches("incomplete", warnings(script { group = "new", schema = 2 }))
+    assert(drain(script()) and store:delete_group "g")
+    assert(drain(script { group = "new" }, { from = "earliest" }))
+    assert.equal("", warnings(script { group = "new", schema = 2 }))
     assert.same({ a = "v" }, contents "copy")
   end)
 
@@ -254,13 +262,14 @@ describe("a job that starts again", function()
     assert.equal("", warnings(script(), { from = "earliest" }))
   end)
 
-  it("says so again, with its warning, if the last run has ended meanwhile", function()
+  it("says so again, and needs no second force, if the last run has ended meanwhile", function()
     fill "ab"
     assert(drain(script()) and input:delete_records(1))
-    fails("script", "broken", script { schema = 2, on_reset = function() error "broken" end })
+    local broken = script { schema = 2, on_reset = function() error "broken" end }
+    fails("script", "broken", broken, { force = true })
     fixture.log = ""
     assert(drain(script { schema = 2 }))
-    assert.matches("is incomplete.*from an empty state; emptying 'copy'", fixture.log)
+    assert.matches("from an empty state; emptying 'copy'", fixture.log)
   end)
 
   it("names the tables that it empties", function()
@@ -333,32 +342,35 @@ describe("an edited script", function()
     return result
   end
 
-  it("warns once when it first writes a table that was declared later", function()
+  it("stops when it first writes a table that was declared later", function()
     fill "a"
     assert(drain(script()))
     fill "b"
     assert.equal("", warnings(extended()))
     fill "ww"
-    assert.matches("^table 'added' was declared after[^\n]*earliest\"$",
-      warnings(extended { commit_every = 1 }))
+    fails("policy", "table 'added' was declared after", extended { commit_every = 1 })
+    assert.same({ { a = "v", b = "v" }, {} }, { contents "copy", contents "added" })
+    assert.equal("", warnings(extended(), { keep_state = true }))
     fill "w"
     assert.equal("", warnings(extended()))
     assert.same({ a = "v", b = "v", w = "v" }, contents "copy")
   end)
 
-  it("warns of the first table of a job that has had none", function()
+  it("stops at the first table of a job that has had none", function()
     fill "a"
     assert(drain(script { tables = {}, on_record = nothing }))
     fill "b"
-    assert.matches("table 'copy' was declared after", warnings(script()))
+    fails("policy", "table 'copy' was declared after", script())
   end)
 
-  it("warns of the first table of a job without state, unless that has written it", function()
+  it("stops at the first table of a job without state, unless that has written it", function()
     assert(store:kv("added"):put("w", "v"))
     fill "a"
     assert(drain { group = "g", topics = { "t" }, on_record = nothing })
     fill "w"
-    assert.matches("^table 'copy' was declared after[^\n]*$", warnings(extended()))
+    fails("policy", "table 'copy' was declared after", extended())
+    local function put(r, db) assert(db.added:put(r.key, "new")) end
+    assert.equal("", warnings(script { tables = { added = {} }, on_record = put }))
   end)
 
   for name, prepare in pairs {
@@ -372,32 +384,35 @@ describe("an edited script", function()
       assert(input:append("a", "v") and drain(fixture.script { init = init, on_record = nothing }))
     end,
   } do
-    it("does not warn of a table that was declared " .. name, function()
+    it("accepts a table that was declared " .. name, function()
       prepare()
       fill "w"
       assert.equal("", warnings(extended()))
     end)
   end
 
-  it("warns once of a new input in place of an earlier one", function()
+  it("stops at a new input in place of an earlier one", function()
     assert(store:topic("u", {}):append("u", "v") and store:topic("v", {}))
     fill "a"
     assert(drain(script()))
     assert.equal("", warnings(script { topics = { "t", "v" } }))
     assert.equal("", warnings(script { topics = { "t" } }))
-    assert.matches("^the script reads topic 'u' in place of 't'[^\n]*earliest\"$",
-      warnings(script { topics = { "u" } }))
+    fails("policy", "the script reads topic 'u' in place of 't'", script { topics = { "u" } })
+    assert.same({ a = "v" }, contents "copy")
+    assert(drain(script { topics = { "u" } }, { keep_state = true }))
     assert.equal("", warnings(script { topics = { "u" } }))
     assert.same({ a = "v", u = "v" }, contents "copy")
-    assert.equal("", warnings(script(), { from = "earliest" }))
+    fails("policy", "the log cannot rebuild", script(), { from = "earliest" })
+    assert.equal("", warnings(script(), { from = "earliest", force = true }))
   end)
 
-  it("warns of it, and keeps its tables, if the earlier input was deleted", function()
+  it("stops at it, and keeps its tables, if the earlier input was deleted", function()
     fill "a"
     assert(drain(script()) and store:delete_topic "t")
     input = assert(store:topic("u", { cleanup_policy = "compact" }))
     fill "b"
-    assert.matches("topic 'u' in place of 't'", warnings(script { topics = { "u" } }))
+    fails("policy", "topic 'u' in place of 't'", script { topics = { "u" } })
+    assert(drain(script { topics = { "u" } }, { keep_state = true }))
     miss_deletion()
     fails("policy", "the log cannot rebuild", script { topics = { "u" } })
   end)
@@ -423,24 +438,26 @@ describe("an edited script", function()
     end)
   end
 
-  it("warns of a table that returns after it has missed records, even after an idle run", function()
+  it("stops at a table that returns after it has missed records, even after an idle run", function()
     fill "w"
     assert(drain(extended()))
     fill "w"
     assert(drain(script()) and drain(extended()))
     fill "w"
-    assert.matches("table 'added' was declared after", warnings(extended()))
+    fails("policy", "table 'added' was declared after", extended())
   end)
 
   it("keeps its tables if one returns together with a new input", function()
     fill "w"
     assert(drain(extended()) and store:topic("u", {}))
     fill "a"
-    assert(drain(script()) and drain(extended { topics = { "u" } }))
+    assert(drain(script()))
+    fails("policy", "topic 'u' in place of 't'", extended { topics = { "u" } })
+    assert(drain(extended { topics = { "u" } }, { keep_state = true }))
     assert.same({ { a = "v", w = "v" }, { w = "v" } }, { contents "copy", contents "added" })
   end)
 
-  it("does not warn of one that has missed none", function()
+  it("accepts one that has missed none", function()
     fill "w"
     assert(drain(extended()) and drain(script()))
     fill "w"

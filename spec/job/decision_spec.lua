@@ -1,9 +1,11 @@
--- The decision with which a job with tables starts. The manual must have the same table.
+-- The decision with which a job with tables starts. The manual must have the same table;
+-- it describes the other stops and views in sections of their own.
 local decide = require "sediment.job.commit.decision"
 local manual = require "manual"
 
 local MISSED, DELETED = "it has missed deletions", "its table was deleted"
 local RETENTION, RECREATED = "records were deleted", "t-0 no longer has the records that were read"
+local REPLACED = "it reads another topic"
 
 -- Each row has its situation, its action, and cases of facts with the result for those.
 local TABLE = {
@@ -38,12 +40,23 @@ local TABLE = {
     { "stop", obstacle = DELETED, can_reset = true, loss = RETENTION },
     { "stop", obstacle = DELETED, can_reset = true, loss = RETENTION, is_moved = true },
   },
+}
+
+local OTHERS = {
+  { "A replaced input", "Stop",
+    { "stop", mismatch = REPLACED, can_reset = true },
+    { "stop", mismatch = REPLACED, is_new = true, obstacle = MISSED },
+    { "stop", mismatch = REPLACED, is_moved = true },
+    { "continue", mismatch = REPLACED, keeps_state = true },
+    { "start again", mismatch = REPLACED, has_from = true },
+    { "start again", mismatch = REPLACED, has_new_schema = true, can_reset = true },
+  },
   { "Lost offsets, or an input that it had read was recreated", "Stop",
     { "stop", lost_offsets = "gone", can_reset = true },
     { "stop", lost_offsets = "gone", can_reset = true, has_new_schema = true },
     { "stop", obstacle = "topic 't' was recreated", can_reset = true, loss = RECREATED },
   },
-  { "Any of those changes, in a job with [views](views.md)",
+  { "Any change, in a job with views",
     "Rebuild them in place; a deleted memo needs `--from earliest`",
     { "start again", has_views = true, has_from = true },
     { "start again", has_views = true, is_moved = true },
@@ -57,7 +70,7 @@ local function read_only(facts)
 end
 
 describe("the decision of a job with tables", function()
-  for _, row in ipairs(TABLE) do
+  local function check(row)
     it(row[1] .. ": " .. row[2], function()
       for i = 3, #row do
         local facts = row[i]
@@ -67,6 +80,9 @@ describe("the decision of a job with tables", function()
       end
     end)
   end
+
+  for _, row in ipairs(TABLE) do check(row) end
+  for _, row in ipairs(OTHERS) do check(row) end
 
   it("says why it stops", function()
     assert.same({ "stop", MISSED .. ", and it has no on_reset" }, { decide { obstacle = MISSED } })

@@ -153,9 +153,16 @@ describe("a script that declares its state", function()
       end)
     end
 
-    it("warns of a table with records that its group has not written", function()
+    it("stops at a table that the job of another group has written", function()
       fill "a=1"
-      assert(drain(script()) and drain(script { group = "renamed" }, { from = "earliest" }))
+      assert(drain(script()))
+      fails("policy", "has written table 'sums'", script { group = "new" }, { from = "earliest" })
+      assert.same({ a = "1" }, contents "sums")
+    end)
+
+    it("warns of a table with records that no job has written", function()
+      fill "a=1"
+      assert(store:kv("sums"):put("a", "1") and drain(script(), { from = "earliest" }))
       assert.matches("'sums' still has the records of earlier runs", fixture.log)
     end)
 
@@ -174,9 +181,10 @@ describe("a script that declares its state", function()
       assert(drain(copy) and input:append("a", nil))
       fill "c=3"
       support.purge(input)
-      fails("policy", "records that the job has not written", copy)
+      fails("policy", "'sums' had rows before the job first wrote it", copy)
+      fails("policy", "'sums' had rows before the job first wrote it", copy, { from = "earliest" })
       assert.same({ a = "1", stock = "9" }, contents "sums")
-      assert(drain(copy, { from = "earliest" }))
+      assert(drain(copy, { from = "earliest", force = true }))
       assert.same({ c = "3" }, contents "sums")
     end)
 
@@ -387,7 +395,8 @@ describe("a script that declares its state", function()
       assert.is_nil(fixture.log:match "warning")
       assert.same({ ["a@0"] = "2" }, contents "sums")
       assert(input:delete_records(1))
-      assert(drain(minutes(), { from = "earliest" }))
+      fails("policy", "offsets 0 to 0", minutes(), { from = "earliest" })
+      assert(drain(minutes(), { from = "earliest", force = true }))
       assert.matches("first results may lack records: offsets 0 to 0", fixture.log)
     end)
   end)

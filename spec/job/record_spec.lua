@@ -115,6 +115,8 @@ describe("a job with tables", function()
       append(1)
       positions.seek(store, "g", 2, { topics = { "t" }, partition = 1 })
       assert(input:delete_records(3, 1))
+      fixture.fails("policy", "offsets 2 to 2 were deleted", script)
+      assert(drain(script, { keep_state = true }))
       assert.equal(2, keys_after())
     end)
 
@@ -135,8 +137,14 @@ describe("a job with tables", function()
       assert.equal(2, keys_after())
     end)
 
-    it("starts again after a seek to the earliest offsets", function()
-      assert.equal(1, keys_after("latest", "earliest", { time = 0 }))
+    it("starts again after a seek to the earliest offsets, but only with force", function()
+      for _, to in ipairs { "latest", "earliest", { time = 0 } } do
+        positions.seek(store, "g", to, { topics = { "t" } })
+      end
+      fixture.fails("policy", "to the log start, but the log cannot rebuild", script)
+      assert.equal(2, assert(store:kv "counts"):count())
+      assert(drain(script, { force = true }))
+      assert.equal(1, keys_after())
     end)
   end)
 

@@ -10,8 +10,11 @@ describe("the check for skipped records", function()
     end
     function source.log() return log, 0 end
     function source.buffer.offset(_, i) return start + 2 * i end
+    local positions = {}
+    function positions.committed() return 0 end
+    function positions.needs_each_record() return false end
     local skipped, spans = SkippedRecords.new {
-      script = {}, source = source, positions = { committed = function() return 0 end },
+      script = {}, source = source, positions = positions,
       notify = function(message) table.insert(warnings, message) end,
     }, {}
     for i = 1, 5 do spans[i] = { topic = "t", partition = 0, first = i, last = i } end
@@ -19,6 +22,7 @@ describe("the check for skipped records", function()
     assert.same({ 1, {} }, { requests, warnings })
     start = 20
     skipped:check_read(spans)
-    assert.same({ 2, { SkippedRecords.DELETED:format("t", 0, 11, 19) } }, { requests, warnings })
+    assert.same({ 2, 1 }, { requests, #warnings })
+    assert.matches("^t%-0: offsets 11 to 19 were deleted", warnings[1])
   end)
 end)

@@ -112,7 +112,7 @@ describe("a job without a checkpoint", function()
     assert.same({}, drain(old).warnings)
   end)
 
-  it("follows groups --seek, and warns about records that it has missed", function()
+  it("follows groups --seek, and stops at records that it has missed", function()
     fill "a"
     assert(input:append("a", "bad"))
     fill "b"
@@ -121,7 +121,9 @@ describe("a job without a checkpoint", function()
     assert.matches("has moved the job", drain(counter()).warnings[1])
     fill "cd"
     assert(input:delete_records(4))
-    assert.matches("offsets 3 to 3 were deleted", drain(counter()).warnings[1])
+    fails("policy", "offsets 3 to 3 were deleted", counter())
+    local stats = drain(counter(), { keep_state = true })
+    assert.matches("offsets 3 to 3 were deleted", stats.warnings[1])
     assert.same({ a = "1", b = "1", d = "1" }, contents "counts")
   end)
 
