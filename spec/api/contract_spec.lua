@@ -8,7 +8,8 @@ describe("a store in a " .. contract.kind, function()
   after_each(contract.cleanup)
   for _, area in ipairs { "topics", "configs", "append", "read", "lookups", "consumers", "groups", "tables", "kv", "command",
                           "checkpoints", "jobs", "exactly_once", "hosted_jobs", "reading", "input", "partitioners",
-                          "queues", "selection", "partitions", "times", "failed_records" } do
+                          "queues", "selection", "partitions", "times", "failed_records",
+                          "mismatches", "mismatch_command" } do
     describe("and " .. area, assert(loadfile(here .. "../contract/" .. area .. ".lua", "t", load_in)))
   end
 end)
