@@ -7,7 +7,7 @@ local FIRST = jit and 101 or 1
 
 describe("a job that is edited at random", function()
   for seed = FIRST, FIRST + 2 do
-    it("has the model's tables and warnings, with the seed " .. seed, function()
+    it("has the model's tables and stops, with the seed " .. seed, function()
       local r, steps = random.new(seed), {}
       for i = 1, 30 do
         steps[i] = operations.steps.edited_job.draw(r)

@@ -62,6 +62,14 @@ local function expected(sales)
   return tables
 end
 
+-- After a kill, a reader gets an error or at least the totals of the last complete run.
+local function check_killed(world, sales)
+  local log, sum = world:read_store("store").shop_totals, 0
+  if log and log.is_refilling then return world:count("events", "unreadable tables of a job") end
+  for _, total in pairs(log and log.values or {}) do sum = sum + tonumber(total) end
+  if sum < (sales.completed or 0) * PRICE then fault("a partial total of %d can be read", sum) end
+end
+
 steps.declared_job = {
   weight = 3, creates = true, catches_up = true,
   draw = function(r)
@@ -82,7 +90,10 @@ steps.declared_job = {
       schema = sales.schema, commit_every = step.commit_every,
       from = step.start == "from" and "earliest" or nil,
     }
-    if not world:call(step.process, "run_shop", request, nil, step.crash) then return end
+    if not world:call(step.process, "run_shop", request, nil, step.crash) then
+      return check_killed(world, sales)
+    end
+    sales.completed = #sales
     local logs = world:read_store "store"
     for name, values in pairs(expected(sales)) do
       local got, wanted = model.describe(logs["shop_" .. name].values), model.describe(values)

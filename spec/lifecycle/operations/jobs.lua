@@ -35,6 +35,7 @@ return {
 ---   may_reset its checkpoint may have been discarded for a good reason
 ---   uncertain a killed run may have replaced its checkpoint
 ---   stopped   its last run refused to resume
+---   has_started it may have a checkpoint, even if no run has succeeded
 ---   kept      the operator has kept its state despite missed deletions
 local function job_of(world, step)
   local name = (step.precious and "totals_" or "job_") .. step.topic
@@ -66,7 +67,11 @@ end
 --- Returns these flags:
 ---   obstacle       the job may be unable to resume
 ---   irreplaceable  the log cannot rebuild its state
----   expired        retention has removed records that it has not read
+---   expired        retention has removed records that it has not read; with `rebuild = false`,
+---                  compaction counts too
+---   has_gaps       that may be so, depending on what a killed run has saved
+---   has_losses     the log may lack records that a rebuild would need
+---   is_recreated   an input is not the topic that it has read
 local function situation(world, job)
   local flags = {}
   for _, name in ipairs(job.inputs) do
@@ -75,9 +80,13 @@ local function situation(world, job)
     if topic.id ~= job.ids[name] or lost.deletions or topic.compact and lost.records then
       flags.obstacle = true
     end
+    flags.is_recreated = flags.is_recreated or job.ids[name] and topic.id ~= job.ids[name]
     for _, r in ipairs(topic.removed) do
-      local was_read = job.read[r.label] or job.maybe[r.label]
-      if r.cause == "retention" and not was_read then flags.expired = true end
+      local counts = r.cause == "retention" or job.precious and r.cause == "compaction"
+      local is_unread = not job.read[r.label]
+      flags.expired = flags.expired or counts and is_unread and not job.maybe[r.label]
+      flags.has_gaps = flags.has_gaps or is_unread and (counts or job.precious)
+      flags.has_losses = flags.has_losses or job.precious or r.offset < topic.starts[r.partition]
     end
   end
   local replaceable = {}
@@ -168,6 +177,20 @@ end
 
 local CHOICES = { from = "--from=earliest", keep = "--keep-state" }
 
+local function start(world, job, step, choice, is_forced)
+  local words = { "run", job.name .. ".lua", "--store", "store", CHOICES[choice] }
+  if is_forced then words[#words + 1] = "--force" end
+  if step.standby and not choice then words[#words + 1] = "--standby" end
+  if step.op == "follow_job" then words[#words + 1] = "--follow" end
+  return world:start_reader(words, step)
+end
+
+local function may_stop(job, flags, choice, reset)
+  if reset then return flags.has_losses or job.kept or job.uncertain end
+  if choice then return false end
+  return flags.obstacle or job.uncertain or flags.has_gaps and job.has_started
+end
+
 --- `choice` is the operator's answer if the previous run stopped. `while_running(process)` must
 --- make a following job exit.
 local function run(world, step, while_running)
@@ -176,28 +199,32 @@ local function run(world, step, while_running)
   job.ids = job.ids or input_ids(world, job)
   local choice = step.edit == "from" and "from" or job.stopped and step.choice
   local reset, flags = choice == "from" or step.edit == "schema", situation(world, job)
+  local is_forced = reset and (step.force or job.stopped and step.choice == "from")
+  local may_discard = is_forced or not flags.irreplaceable or flags.is_recreated
   local may_rebuild = not choice and flags.obstacle and not flags.irreplaceable
-  job.may_reset = job.may_reset or reset or may_rebuild
+  job.may_reset = job.may_reset or reset and may_discard or may_rebuild
   job.kept = job.kept or choice == "keep"
-  local words = { "run", job.name .. ".lua", "--store", "store", CHOICES[choice] }
-  if step.standby and not choice then words[#words + 1] = "--standby" end
-  if while_running then words[#words + 1] = "--follow" end
-  local process = world:start_reader(words, step)
+  local process = start(world, job, step, choice, is_forced)
   if while_running then while_running(process) end
-  local may_stop = not reset and not choice and (flags.obstacle or job.uncertain)
-  local output, errors = world:finish_command(process, may_stop)
-  if errors == "failed" then job.stopped = true end
+  local is_justified = not is_forced and may_stop(job, flags, choice, reset)
+  local output, errors, complaint = world:finish_command(process, is_justified)
+  job.has_started = true
+  if errors == "failed" then
+    -- The operator undoes the edit, after which the job must resume.
+    local is_undone = reset and complaint:find("--force", 1, true) ~= nil
+    if is_undone and step.edit == "schema" then job.schema = job.schema - 1 end
+    job.stopped = job.stopped or not is_undone
+    world:count("events", is_undone and "checkpoints kept without --force" or "stopped jobs")
+  end
   if errors == "killed" then
     for label, key in pairs(present_records(world, job)) do job.maybe[label] = key end
     job.uncertain = job.uncertain or reset or flags.obstacle or flags.expired
   end
   if not output then return end
-  job.kept = job.kept and not reset
+  job.kept = job.kept and not (reset and choice ~= "keep")
   local state = check_state(world, job, output, errors)
-  local must_warn = flags.expired and job.ran and not (job.may_reset or job.uncertain or choice)
-  if must_warn and not errors:find "warning" then
-    fault("the job did not warn about records that expired unread: %s", errors)
-  end
+  local must_stop = flags.expired and job.ran and not (job.may_reset or job.uncertain or choice)
+  if must_stop then fault("the job did not stop for records that it has lost: %s", errors) end
   note_success(world, job, state)
 end
 
@@ -205,7 +232,7 @@ local function draw_job(r)
   return {
     topic = draw.topic(r), precious = r:sometimes("rebuild = false", 0.5),
     edit = r:chance(0.3) and r:among("edit", { "from", "field", "topics", "schema" }) or nil,
-    choice = r:pick { "from", "keep", "keep", false } or nil,
+    choice = r:pick { "from", "keep", "keep", false } or nil, force = r:chance(0.4) or nil,
   }
 end
 

@@ -19,7 +19,11 @@ local function read_topic(worker, store, name)
     log.starts[p], log.floors[p] = stats.log_start_offset, stats.purge_floor
   end
   local state = worker.must(store:table(name))
-  for key, text in state:pairs() do log.values[key] = model.decode(text) end
+  local is_readable, err = pcall(state.count, state)
+  log.is_refilling = not is_readable and tostring(err):find "has not caught up" ~= nil or nil
+  if not log.is_refilling then
+    for key, text in state:pairs() do log.values[key] = model.decode(text) end
+  end
   worker.must(state:close())
   return log
 end

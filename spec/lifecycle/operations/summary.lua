@@ -20,7 +20,7 @@ function remote.run_summary(worker, request)
     tables = { summary_counts = {}, summary_row = {} },
     on_record = function(_, db) assert(db.summary_counts:incr("k", 1, { init = 0 })) end,
     on_done = function(db) assert(db.summary_row:put("total", (db.summary_counts:get "k"))) end,
-  }, { from = request.from }))
+  }, { from = request.from, force = request.force }))
   local done, message, code = job:wait()
   worker.must(job:close())
   worker.must(done, message, code)
@@ -44,7 +44,8 @@ steps.summary_job = {
       if not code then fault "the job has started again around a row that it does not know" end
       job.is_known = true
     end
-    world:call(step.process, "run_summary", { from = must_stop and "earliest" or nil })
+    local options = must_stop and { from = "earliest", force = true } or {}
+    world:call(step.process, "run_summary", options)
     local total = world:read_store("store").summary_row.values.total
     if tonumber(total) ~= job.total then fault("the summary is %s, not %d", total, job.total) end
   end,
