@@ -28,8 +28,8 @@ function rebuild.skipped(run, positions)
   end
 end
 
---- Returns which of the records that a state has counted are no longer in a partition, or nil. A log
---- that cannot be read proves nothing, and must not keep --from from getting past it.
+--- Returns which of the records that a state has counted are no longer in a partition, or nil. A
+--- log that cannot be read proves nothing, and must not keep --from from getting past it.
 ---@param run sediment.job.run
 ---@param input sediment.job.partition
 ---@param at? sediment.job.position

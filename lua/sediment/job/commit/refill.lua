@@ -1,6 +1,6 @@
 -- Tells other programs whether a job's declared tables are complete, by the status of their topics
--- (table/view_status.lua). From before the job empties a table until it has caught up, the status is
--- `refilling`, and their reads raise. It is then `filled`, which only makes `ready()` true.
+-- (table/view_status.lua). From before the job empties a table until it has caught up, the status
+-- is `refilling`, and their reads raise. It is then `filled`, which only makes `ready()` true.
 local core = require "sediment.core"
 local declared = require "sediment.job.declared"
 local errors = require "sediment.base.errors"
