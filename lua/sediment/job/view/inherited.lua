@@ -2,6 +2,7 @@
 --
 -- The job lists the failing rows of the upstream map, and makes a suspect of each row that has
 -- joined or left that list. The call for such a row fails while the upstream row does (call.lua).
+local core = require "sediment.core"
 local failures = require "sediment.job.view.failures"
 local memo = require "sediment.job.view.memo"
 local scans = require "sediment.job.view.scans"
@@ -77,16 +78,39 @@ function inherited.is_possible(view)
   return view.from.row_error ~= nil
 end
 
---- Returns the error with which a row fails in the view's `from`.
+-- Outside a cut, the input shows only committed rows, so a correction counts only from its commit.
+local function read_in_own_job(view, upstream, id)
+  local text, key = view.from:read(id), memo.RAISING .. failures.of_row(id)
+  if upstream.kind ~= "map" or upstream.is_blank then return text end
+  local message = upstream.raising_count > 0 and upstream.memo:get(key) or nil
+  if message or text or view.from.snapshot then return text, message end
+  return nil, upstream.memo.kv:get(key)
+end
+
+-- The other job can commit between any two reads, and the last poll may be out of date. So a
+-- missing row counts as deleted only if it does not fail, and is still missing after that check.
+local function read_in_other_job(view, id)
+  local input = view.from
+  local text = input:read(id)
+  if text and not input.row_error then return text end
+  local store = view.job.run.options.store
+  local is_failing = core.view_status(input.topic) == "failing"
+  local notes = is_failing and view_status.open_memo(store, input.name)
+  local message = notes and notes:get(memo.RAISING .. failures.of_row(id)) or nil
+  if message or text or not (is_failing or input.row_error) then return text, message end
+  return (input.kv:get(id))
+end
+
+--- Reads a row of a `from` that is a view. Returns its text, and the error if it fails there.
 ---@param view sediment.view
 ---@param id string
----@return string?
-function inherited.error_of(view, id)
-  if not inherited.is_possible(view) then return nil end
+---@return string? text
+---@return string? error
+function inherited.read(view, id)
+  if not inherited.applies(view) then return view.from:read(id) end
   local upstream = view.job.by_name[view.from.name]
-  local notes = upstream and upstream.memo
-    or view_status.open_memo(view.job.run.options.store, view.from.name)
-  return notes and notes:get(memo.RAISING .. failures.of_row(id)) or nil
+  if upstream then return read_in_own_job(view, upstream, id) end
+  return read_in_other_job(view, id)
 end
 
 return inherited

@@ -24,9 +24,9 @@ local function group_if_running(job, input)
   local is_own = (core.life(store).declared_views or {})[input.name] and not job.has_event_loop
   local memo = input.is_view and not is_own and view_status.open_memo(store, input.name)
   local version = memo and versions.read(memo)
-  local group = version and errors.unless("not_found", store.group, store, version.consumer_group)
-  if group and group.members > 0 then return version.consumer_group end
-  return nil
+  if not version then return nil end
+  local group = errors.unless("not_found", store.group, store, version.consumer_group)
+  return group and group.members > 0 and version.consumer_group or nil
 end
 
 local function running_groups(job)

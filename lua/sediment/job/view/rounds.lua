@@ -33,7 +33,7 @@ local function has_reached_goal(self)
   return self.goal and observer.status() and observer.has_reached(self.goal)
 end
 
--- Whether a scan is unfinished that was added by the commit `serial`, or by an earlier commit.
+-- Whether a scan or a suspect remains from the commit `serial`, or from an earlier commit.
 local function has_scan_up_to(status, serial)
   local oldest_scan_serial = status.pending -- nil if no scan is unfinished
   return oldest_scan_serial and oldest_scan_serial <= serial
@@ -48,7 +48,7 @@ local function advance_round(self)
   local is_goal_committed = self.goal_serial ~= nil
   if not is_goal_committed then observer.commit() end
   local status = observer.status()
-  if not status then return nil end -- The commit can have resumed a rebuild.
+  if not status then return nil end -- The commit can have begun another pass.
   if not is_goal_committed then self.goal_serial = status.serial end
 
   if has_scan_up_to(status, self.goal_serial) then return nil end

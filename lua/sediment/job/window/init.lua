@@ -96,7 +96,8 @@ end
 -- A stored record with a time in seconds passes, and so does what the script derives from it.
 local function check_unit(self, timestamp)
   local problem = times.problem("timestamp", timestamp)
-  local stored = problem and self.set.outliers:current_record()
+  if not problem then return end
+  local stored = self.set.outliers:current_record()
   if stored and not times.is_in_seconds(stored.timestamp) then usage.reject("add", 2, problem) end
 end
 

@@ -17,8 +17,8 @@ local view = {}
 ---@class sediment.table.view_handle
 ---@field name string
 ---@field open fun(): table?, string?, string? opens the kv
----@field opened table|false
----@field tuples table|false the same kv, for a key that is a list
+---@field opened any the kv, or false
+---@field tuples any the same kv, for a key that is a list
 ---@field scheduler sediment.scheduler|false if the handle was created before its host forked
 ---@field closed boolean
 local View = { __name = "sediment.table" } ---@type table<string, any>
