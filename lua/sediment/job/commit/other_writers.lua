@@ -49,7 +49,7 @@ local function add_checkpoint_jobs(writers, run, target)
     local _, by_partition = next(known.topics)
     local facts = by_partition and job_commit.parse(select(2, next(by_partition)).metadata)
     local is_other = facts and not facts.serial and group ~= run.options.group
-    local has_state_there = is_other and job_commit.map_of(facts.own)[target.name]
+    local has_state_there = facts and is_other and job_commit.map_of(facts.own)[target.name]
     if has_state_there and has_written(facts, target.name, target.topic) then
       table.insert(writers, { group = group, facts = facts, is_gone = false })
     end
