@@ -209,6 +209,16 @@ describe("a table of another group's job", function()
     assert.equal(8, run(regrouped()))
   end)
 
+  it("belongs to the job that has taken it over last", function()
+    local third = script_of("tables", { group = contract.fresh "third_group" })
+    assert(store:delete_group(names.group))
+    assert.equal(3 + 4, run(regrouped(), KEEP_STATE))
+    stops(third, nil, names.counts, { ("group = %q"):format(names.new_group) })
+    assert(store:delete_group(names.new_group))
+    stops(third, EARLIEST, "had rows before", { "force = true" })
+    assert.equal(4, run(third, FORCED))
+  end)
+
   it("may be read", function()
     assert.equal(3, run(script_of("tables", {
       group = names.new_group,

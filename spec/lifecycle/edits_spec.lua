@@ -18,6 +18,17 @@ describe("a job that is edited at random", function()
   end
 end)
 
+describe("a job whose group or file changes", function()
+  it("stops, and resumes or takes its table over as the model does", function()
+    local steps = {}
+    for _, way in ipairs { "undo", "from", "keep", "from", "from" } do
+      table.insert(steps, { op = "renamed_job", change = "group", way = way })
+      table.insert(steps, { op = "renamed_job", change = "file", way = way })
+    end
+    assert.is_nil(history.run(steps, { counts = {} }))
+  end)
+end)
+
 describe("a job with a summary row", function()
   it("starts again or stops as the model does", function()
     local r, steps = random.new(FIRST), {}

@@ -29,11 +29,13 @@ local function has_commits(store, name)
   return group ~= nil and next(group.offsets) ~= nil
 end
 
+-- The record of a deleted group remains after another job has taken its table over, so only the
+-- newest one describes the rows.
 local function add_table_jobs(writers, run, target)
   local store = run.options.store
-  local records = errors.unless("unauthorized", job_topic.records, store) or {}
-  for _, group in ipairs(check.sorted_keys(records)) do
-    local facts = group ~= run.options.group and job_commit.parse_record(records[group])
+  for _, record in ipairs(errors.unless("unauthorized", job_topic.newest_first, store) or {}) do
+    local group = record.group
+    local facts = group ~= run.options.group and job_commit.parse_record(record.value)
     if facts and has_written(facts, target.name, target.topic) then
       local has_table = facts.resetting or job_commit.map_of(facts.own)[target.name]
       local is_gone = not (has_table and has_commits(store, group))
@@ -65,14 +67,15 @@ function other_writers.check(run, target)
   local writers, options = {}, run.options
   add_table_jobs(writers, run, target)
   if not run.is_cluster then add_checkpoint_jobs(writers, run, target) end
-  local has_option = options.keep_state or options.from or options.emptied
-  for _, writer in ipairs(writers) do
-    if not (writer.is_gone and has_option) then
-      local advice = not writer.is_gone and RESUME:format(writer.group) or nil
-      stop.for_mismatch(WRITTEN:format(check.shown(writer.group), target.name), advice)
-    end
+  if not writers[1] then return nil end
+  local function stop_for(writer, advice)
+    stop.for_mismatch(WRITTEN:format(check.shown(writer.group), target.name), advice)
   end
-  return writers[1] and writers[1].facts
+  for _, writer in ipairs(writers) do
+    if not writer.is_gone then stop_for(writer, RESUME:format(writer.group)) end
+  end
+  if not (options.keep_state or options.from or options.emptied) then stop_for(writers[1]) end
+  return writers[1].facts
 end
 
 return other_writers
