@@ -126,7 +126,8 @@ describe("a checkpointed run", function()
     topic:delete_records(5)
     assert(store:maintain())
     assert(store:backup(directory .. "/backup"))
-    local output, warning = run "--store=backup"
+    assert.matches("offsets 3 to 4 were deleted.*%-%-keep%-state", (select(2, run "--store=backup")))
+    local output, warning = run("--store=backup", "--keep-state")
     assert.equal("4\n", output)
     assert.matches("t%-0: offsets 3 to 4 were deleted before they were read", warning)
     store:delete_topic "t"

@@ -75,7 +75,8 @@ describe("a job", function()
       stops "topics changed"
       assert.equal("6\n", result "--keep-state")
       write(COUNT .. "schema = 2", "'t', 'u'")
-      assert.equal("4\n", result())
+      assert.matches("the log cannot rebuild the checkpoint", (select(2, run())))
+      assert.equal("4\n", result "--force")
       assert.equal(2, select(3, run("--keep-state", "--from=earliest")))
     end)
 
