@@ -1,6 +1,7 @@
 -- Notices when a run skips records because they were removed before it read them. It compares the
 -- offsets that are delivered. A job with a state then stops, and any other warns.
 local core = require "sediment.core"
+local position = require "sediment.topic.position"
 local stop = require "sediment.job.commit.stop"
 
 local DELETED = "%s-%d: offsets %.0f to %.0f were deleted before they were read"
@@ -46,6 +47,8 @@ local function check_compaction(self, topic, p, from, to)
   if math.max(from, start) >= math.min(to, cleaned) then return end
   local positions = self.run.positions
   if positions:needs_each_record() and positions:has_been_caught_up() then
+    -- --keep-state leaves the position before a gap at the log end, but has accepted that gap.
+    if to <= position.first_unchecked(positions:at(topic, p)) then return end
     stop.for_skipped_records(COMPACTED:format(topic))
   end
   self.is_compacted[topic] = true
