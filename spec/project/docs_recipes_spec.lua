@@ -297,7 +297,11 @@ describe("docs/recipes.md", function()
         local _, errors, status =
           scripts.sediment(directory, "run", "top.lua", "--store=store", "--from=earliest")
         assert.equal(1, status, errors)
-        assert.truthy(store:kv("top-draft"):get "best")
+        local draft -- The table itself cannot be read until the job has caught up.
+        for _, key, value in store:topic("top-draft"):records() do
+          if key == "best" then draft = value end
+        end
+        assert.truthy(draft)
         run(new, from or nil)
       end
     end)
@@ -337,6 +341,7 @@ describe("docs/recipes.md", function()
     assert(os.remove(directory .. "/mirror.db") and customers:append("5", "y"))
     local _, errors, status = scripts.sediment(directory, "run", "mirror.lua", "--store=store")
     assert.equal(1, status, errors)
-    assert.matches("^2|\n4|x\n5|y\n", mirror("--from", "earliest"))
+    -- It needs --force only because --from latest has skipped records.
+    assert.matches("^2|\n4|x\n5|y\n", mirror("--from", "earliest", "--force"))
   end)
 end)
