@@ -55,3 +55,4 @@ generate "gap-$version" write_crash_gap closed
 generate "bookkeeping-$version" write_amounts closed
 [ "$version" -le 5 ] || generate "statuses-$version" write_view_statuses closed
 [ "$version" -le 5 ] || generate "standby-$version" write_standby closed
+[ "$version" -le 5 ] || generate "origins-$version" write_origins closed
