@@ -72,7 +72,8 @@ it("stops when the topic was recreated, until it is told to keep or discard the 
   assert.equal(1, status)
   assert.equal("abcdef12345678\n", (run "--keep-state"))
   assert.same({ "abcdef12345678\n", "", 0 }, { run() })
-  assert.equal("12345678\n", (run("--from", "earliest")))
+  assert.matches("cannot rebuild.*%-%-force", (select(2, run("--from", "earliest"))))
+  assert.equal("12345678\n", (run("--from", "earliest", "--force")))
 end)
 
 it("reads and commits a partition that is added while it follows", function()
@@ -88,14 +89,16 @@ it("reads and commits a partition that is added while it follows", function()
   assert.same({ "abcdefg\n", "", 0 }, { run() })
 end)
 
-it("warns once about records that were deleted unread, with or without a checkpoint", function()
+it("warns once about records that were deleted unread, after a stop if it has a state", function()
   for _, script in ipairs { SCRIPT, (SCRIPT:gsub("checkpoint = true", "checkpoint = false")) } do
     disk.write(directory .. "s.lua", script)
     run()
     local from = topic:latest(0)
     fill "1234"
     assert(topic:delete_records(from + 1, 0) and topic:delete_records(from + 2, 1))
-    local output, warnings, status = run()
+    local has_state = script == SCRIPT
+    if has_state then assert.equal(1, select(3, run())) end
+    local output, warnings, status = run(has_state and "--keep-state" or nil)
     assert.same({ "4\n", 0 }, { output:sub(-2), status })
     assert.matches(("%%-0: offsets %d to %d were deleted"):format(from, from), warnings)
     assert.matches(("%%-1: offsets %d to %d were deleted"):format(from, from + 1), warnings)

@@ -272,7 +272,42 @@ for kind in pairs(KINDS) do
   end)
 end
 
+-- A running reader of a local store can finish the files of deleted records.
+local function append_and_delete_for_good()
+  local is_local = contract.kind ~= "cluster"
+  if is_local then assert(input:alter { file_delete_delay_ms = 0 }) end
+  for _ = 1, 2 do
+    append(1)
+    if is_local then assert(input:roll()) end
+  end
+  delete_all_records()
+  if is_local then assert(store:maintain()) end
+end
+
 for _, kind in ipairs { "tables", "a checkpoint" } do
+  it("rebuild " .. kind .. " from a recreated input with from alone", function()
+    append(3)
+    assert.equal(3, run(script_of(kind)))
+    assert(store:delete_topic(names.input))
+    input = assert(store:topic(names.input, { retention_ms = -1 }))
+    append(4)
+    stops(script_of(kind), nil, names.input, BOTH_OPTIONS)
+    assert.equal(4, run(script_of(kind), EARLIEST))
+  end)
+
+  it("stop " .. kind .. " at records that are deleted while they follow", function()
+    append(1)
+    local job = assert(store:job(script_of(kind), { state_dir = state_dir }))
+    finally(function() job:close() end)
+    assert(job:wait(PATIENCE_MS))
+    append_and_delete_for_good()
+    append(1)
+    local is_done, message, code = job:wait(PATIENCE_MS)
+    -- A cluster's client may have fetched the records in time.
+    if is_done and contract.kind == "cluster" then return assert.equal(4, total) end
+    assert.matches("were deleted before", contract.fails("policy", is_done, message, code))
+  end)
+
   it("ignore records that were deleted before the first commit of " .. kind, function()
     append(3)
     delete_all_records()
