@@ -8,6 +8,7 @@ local script_edits = {}
 
 local ADDED_TABLE = "table '%s' was declared after the job's first records, so it " ..
   "would lack their results"
+local REMEDY = "; if that is not intended, start the job again with --from earliest"
 local NEW_INPUT = "the script reads topic '%s' in place of '%s', whose records its " ..
   "tables still count"
 
@@ -45,7 +46,8 @@ function script_edits.has_stale_table(run, record, positions)
   end
 end
 
---- Stops the job before it first writes a table that was added. Call it after `init`.
+--- Stops the job before it first writes a table that was added. An exempt table may be older than
+--- this rule, so it only causes a warning. Call it after `init`.
 ---@param run sediment.job.run
 ---@param record sediment.job.record_keeper
 ---@param start sediment.job.start
@@ -56,7 +58,7 @@ function script_edits.watch(run, record, start)
   local is_checked = start.saved and has_read(start.saved.positions) and not run.options.keep_state
   local tables = is_checked and run.script.tables or {}
   for name, target in pairs(outbox.targets) do
-    local is_added = tables[name] and not (job_commit.set_of(declared)[name] or record.exempt[name])
+    local is_added = tables[name] and not job_commit.set_of(declared)[name]
       -- A job without exactly_once has no record, but may have written the table by itself.
       and (declared or record.last_serial == 0 and not has_records(target.topic, run.is_cluster))
     if is_added then added[name] = target else known[name] = target.has_table end
@@ -64,7 +66,9 @@ function script_edits.watch(run, record, start)
   return function(marks)
     for name, target in pairs(added) do
       if target.has_output and outbox:has_written(target, 0) then
-        stop.for_mismatch(ADDED_TABLE:format(name))
+        if not record.exempt[name] then stop.for_mismatch(ADDED_TABLE:format(name)) end
+        added[name], known[name] = nil, true
+        run.notify(ADDED_TABLE:format(name) .. REMEDY, "warning")
       end
     end
     local names = {}
