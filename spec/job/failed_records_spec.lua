@@ -219,6 +219,26 @@ describe("a job with on_batch", function()
     end })
     assert.same({ 2, 1 }, { calls, out:latest() })
   end)
+
+  for how, report in pairs { raised = assert, returned = function(...) return ... end } do
+    it("sends a batch again if it has " .. how .. " the failure of a write", function()
+      local out, calls = store:topic "out", 0
+      assert(drain { group = "g", topics = { "t" }, on_batch = function()
+        calls = calls + 1
+        if calls == 1 then return report(out:append("k", OVERSIZE)) end
+      end })
+      assert.same({ 2, 3 }, { calls, committed() })
+    end)
+  end
+
+  it("sends the next batch after it has handled a failed write", function()
+    local out, calls = store:topic "out", 0
+    assert(drain { group = "g", topics = { "t" }, batch = { max = 1 }, on_batch = function()
+      calls = calls + 1
+      return not out:append("k", OVERSIZE)
+    end })
+    assert.same({ 3, 3 }, { calls, committed() })
+  end)
 end)
 
 describe("a job under a scheduler", function()

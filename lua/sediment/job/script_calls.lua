@@ -200,7 +200,10 @@ local function call_checked(self, f, ...) check_writes(self, (f(...))) end
 ---@return table
 function ScriptCalls:watch(script)
   if script.views then return script end
-  local watched = { on_record = checked_on_record(self, script.on_record) }
+  local watched = {}
+  -- With `on_batch`, `on_record` only collects records. For a retry it runs outside `enter`, where
+  -- it would raise the failure of the last call.
+  if not script.on_batch then watched.on_record = checked_on_record(self, script.on_record) end
   watched.init = script.init and checked_part(self, script.init)
   watched.key = script.key and checked_part(self, script.key)
   watched.on_batch = script.on_batch and checked_on_batch(self, script.on_batch)
