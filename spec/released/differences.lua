@@ -1,6 +1,8 @@
 -- The programs of the last release that behave differently now. README.md describes a row.
 local NGINX = "nginx/examples_spec: an example for nginx "
 local LOGIN, RATE_LIMITER = "examples/nginx/login.lua", "examples/nginx/rate_limiter.lua"
+local RECIPES_SPEC = "spec/project/docs_recipes_spec.lua"
+local TOP_TEN = "project/docs_recipes_spec: docs/recipes.md the top ten of random visits "
 local VIEWS = "project/docs_views_spec: "
 local MISTAKE = VIEWS .. "the table of failed edits in docs/views.md "
 local FAILING_ROW = "A failing row makes a view raise"
@@ -20,7 +22,23 @@ return {
   ["project/docs_recipes_spec: docs/recipes.md a mirror into SQLite"] = {
     entry = "Durations need a unit",
     edits = {
-      { file = "spec/project/docs_recipes_spec.lua", old = "{ ttl = 1 }", new = '{ ttl = "1ms" }' },
+      { file = RECIPES_SPEC, old = "{ ttl = 1 }", new = '{ ttl = "1ms" }' },
+      -- The step of "Starting again can need `--force`", since the case has run --from latest.
+      {
+        file = RECIPES_SPEC,
+        old = 'mirror("--from", "earliest")',
+        new = 'mirror("--from", "earliest", "--force")',
+      },
+    },
+  },
+  [TOP_TEN .. "is right if a run has stopped in the middle of a ranking"] = {
+    entry = "Emptied tables raise until their job has caught up",
+    edits = {
+      {
+        file = RECIPES_SPEC,
+        old = 'assert.truthy(store:kv("top-draft"):get "best")',
+        new = 'assert.is_false(store:kv("top-draft"):ready())',
+      },
     },
   },
   [NGINX .. "rate_limiter counts over all workers and over a restart"] = {
