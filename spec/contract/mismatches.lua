@@ -219,6 +219,19 @@ describe("a table of another group's job", function()
     assert.equal(4, run(third, FORCED))
   end)
 
+  it("is not taken over by a new schema", function()
+    local tables = { [names.added] = {} }
+    local function count(_, db)
+      for name in pairs(tables) do incr(db[name]) end
+    end
+    local fields = { group = names.new_group, tables = tables, on_record = count }
+    run(script_of("tables", fields))
+    assert(store:delete_group(names.group))
+    tables[names.counts], fields.schema = {}, 2
+    local message = contract.fails("policy", drain(script_of("tables", fields)))
+    assert.matches(names.counts, message, 1, true)
+  end)
+
   it("may be read", function()
     assert.equal(3, run(script_of("tables", {
       group = names.new_group,

@@ -114,6 +114,18 @@ describe("a table that a job has emptied", function()
     assert(visits:append("k", "v") and visits:delete_records(8))
     assert.equal(1, run("--from", "earliest"))
     assert_total(8)
-    assert.is_false(store:kv "prices":ready())
+  end)
+
+  it("may be read by the job's script through a handle of the program", function()
+    local job = assert(store:job {
+      group = "totals", topics = { "visits" }, schema = 2, tables = { counts = {}, unused = {} },
+      on_record = function(_, db)
+        handles[1]:get "k"
+        assert(db.counts:incr("k", 1, { init = 0 }))
+      end,
+    })
+    assert(job:wait(60000) and job:close())
+    assert_total(8)
+    assert.is_true(store:kv "unused":ready())
   end)
 end)

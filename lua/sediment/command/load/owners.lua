@@ -21,8 +21,8 @@ local QUEUE_STATE = "'%s' is the state of the queue of group '%s' on topic '%s';
 local OF_JOB = "'%s' is %s of the job '%s', so load that job's input instead. If the job is gone "
   .. "for good, run `sediment groups %s --delete`"
 local ROLES = { view = "a view", memo = "the memo of a view", output = "a table or an output" }
-local UNREADABLE_VIEW = "'%s' is a view whose reads raise errors, so load its input instead. If no "
-  .. "job has the view any more, delete the topic"
+local UNREADABLE_VIEW = "'%s' belongs to a job, and its reads raise errors, so load its input "
+  .. "instead. If no job has it any more, delete the topic"
 local OF_RUNNING_MIRROR = "'%s' is the target of %s, which is running; load the mirror's source "
   .. "instead, or retire the mirror and pass --force"
 local OF_MIRROR = "'%s' is the target of %s, so load the mirror's source instead. If the mirror is "

@@ -58,23 +58,45 @@ local function add_checkpoint_jobs(writers, run, target)
   end
 end
 
+local function find_writers(run, target)
+  local writers = {}
+  add_table_jobs(writers, run, target)
+  if not run.is_cluster then add_checkpoint_jobs(writers, run, target) end
+  return writers
+end
+
+--- Returns the group of another job that still has the table, if there is one.
+---@param run sediment.job.run
+---@param target { name: string, topic: sediment.topic }
+---@return string?
+function other_writers.find_present(run, target)
+  for _, writer in ipairs(find_writers(run, target)) do
+    if not writer.is_gone then return writer.group end
+  end
+  return nil
+end
+
+--- Returns the option `from` of the job's present start, if it had one.
+---@param run sediment.job.run
+---@return any
+function other_writers.from_of(run)
+  return run.options.from or run.options.emptied and run.options.emptied.from
+end
+
 --- Call it before the job's first write to a table that has records. It raises unless no other job
 --- has written those, or all such jobs are gone and the run has an option that accepts the table.
 ---@param run sediment.job.run
 ---@param target sediment.job.target
 ---@return sediment.job.commit? facts of a job from which this one takes the table over
 function other_writers.check(run, target)
-  local writers, options = {}, run.options
-  add_table_jobs(writers, run, target)
-  if not run.is_cluster then add_checkpoint_jobs(writers, run, target) end
+  local writers = find_writers(run, target)
   if not writers[1] then return nil end
-  local function stop_for(writer, advice)
-    stop.for_mismatch(WRITTEN:format(check.shown(writer.group), target.name), advice)
-  end
+  local function reason(writer) return WRITTEN:format(check.shown(writer.group), target.name) end
   for _, writer in ipairs(writers) do
-    if not writer.is_gone then stop_for(writer, RESUME:format(writer.group)) end
+    if not writer.is_gone then stop.for_other_group(reason(writer), RESUME:format(writer.group)) end
   end
-  if not (options.keep_state or options.from or options.emptied) then stop_for(writers[1]) end
+  local has_option = run.options.keep_state or other_writers.from_of(run)
+  if not has_option then stop.for_other_group(reason(writers[1])) end
   return writers[1].facts
 end
 

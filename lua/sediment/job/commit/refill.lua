@@ -5,6 +5,7 @@ local core = require "sediment.core"
 local declared = require "sediment.job.declared"
 local errors = require "sediment.base.errors"
 local tasks = require "sediment.scheduler.tasks"
+local view_status = require "sediment.table.view_status"
 
 local refill = {}
 
@@ -36,16 +37,19 @@ function refill.allow_reads(job, tbl)
   if not (job.record.outputs[tbl.name] or may_take_over) then return end
   if not (run.phase == "emptying" or is_refilling(tbl.topic)) then return end
   tbl.is_unchecked = true
+  view_status.refilling_runs[run] = true
   if tbl.map then core.map_ignore_status(tbl.map) end -- Its reads then keep their short paths.
 end
 
+-- A table that the job only reads may be another job's, which decides when it is complete.
 local function announce(run, name)
   local topic = topic_of(run, name)
-  if not topic then return end
-  if is_refilling(topic) then return errors.must(tasks.set_view_status(topic, "filled")) end
-  local is_own_table = (run.script.tables or {})[name] and core.view_status(topic) == "none"
-  -- On a full disk, the next run tries again.
-  if is_own_table and not core.is_filled(topic) then tasks.set_view_status(topic, "filled") end
+  local status = topic and not core.is_filled(topic) and core.view_status(topic)
+  if status == "refilling" and run.output.history.outputs[name] then
+    errors.must(tasks.set_view_status(topic, "filled"))
+  elseif status == "none" then
+    tasks.set_view_status(topic, "filled") -- On a full disk, the next run tries again.
+  end
 end
 
 --- Call it when all that the job has done is committed, which is durable.
@@ -53,11 +57,9 @@ end
 function refill.end_if_caught_up(job)
   local run = job.run
   if run.is_cluster or run.views or run:is_starting_again() then return end
-  if not run.positions.has_read_backlog then return end
-  for name in pairs(run.output.history.outputs) do
-    if not job.announced[name] then announce(run, name) end
-    job.announced[name] = true
-  end
+  if job.has_announced or not run.positions.has_read_backlog then return end
+  for name in pairs(run.script.tables or {}) do announce(run, name) end
+  job.has_announced = true
 end
 
 return refill

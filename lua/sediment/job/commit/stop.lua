@@ -20,14 +20,17 @@ local TABLE_CHOICES = HEAD .. "  its tables are unchanged; choose one:\n%s" .. [
                      it also empties the declared tables that the job writes, unless they have keep
     --from latest    does the same, but skips what the log holds]]
 
-local MISMATCH = HEAD .. "  nothing has changed; undo the cause, or choose one:\n%s" .. [[
+local MISMATCH = HEAD .. "  nothing has changed; undo the cause, or choose one:\n" .. [[
     --keep-state     continues with the state as it is
     --from earliest  starts again, and rebuilds the tables from the whole log]]
+local OTHER_GROUP = HEAD .. "  that table is unchanged; choose one:\n%s" .. [[
+    --from earliest  empties the table, and rebuilds it from the whole log
+    --keep-state     adds to its rows, even for the records that the other job has counted]]
 local SKIPPED = HEAD .. "  nothing has changed; --keep-state continues without those records"
 local DISCARDS = "%s, but the log cannot rebuild the %s: %s\n" ..
   "  nothing has changed; undo that, or choose one:\n%s" ..
   "    --force          starts again, and accepts that loss"
-local KEEP = "    give keep = true to each table whose rows must survive\n"
+local KEEP = "    give keep = true to table '%s', whose rows then survive\n"
 
 ---@param reason string
 ---@param remedy string a way to continue without starting again
@@ -43,11 +46,15 @@ function stop.with_tables(reason, can_rebuild)
   errors.fail("policy", TABLE_CHOICES, reason, can_rebuild and ON_RESET or "")
 end
 
---- For tables that do not match the script or its group.
+--- For tables that do not match the script.
+---@param reason string
+function stop.for_mismatch(reason) errors.fail("policy", MISMATCH, reason) end
+
+--- For a table that the job of another group has written.
 ---@param reason string
 ---@param advice? string a further way out
-function stop.for_mismatch(reason, advice)
-  errors.fail("policy", MISMATCH, reason, advice and "    " .. advice .. "\n" or "")
+function stop.for_other_group(reason, advice)
+  errors.fail("policy", OTHER_GROUP, reason, advice and "    " .. advice .. "\n" or "")
 end
 
 --- For records that were removed before the job read them.
@@ -58,8 +65,10 @@ function stop.for_skipped_records(reason) errors.fail("policy", SKIPPED, reason)
 ---@param reason string why the job would start again
 ---@param state "tables"|"checkpoint"
 ---@param loss string
-function stop.for_loss(reason, state, loss)
-  errors.fail("policy", DISCARDS, reason, state, loss, state == "tables" and KEEP or "")
+---@param to_keep? string a table whose rows no record has caused. Any other would count twice if it
+--- were kept
+function stop.for_loss(reason, state, loss, to_keep)
+  errors.fail("policy", DISCARDS, reason, state, loss, to_keep and KEEP:format(to_keep) or "")
 end
 
 return stop

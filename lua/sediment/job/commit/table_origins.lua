@@ -6,6 +6,7 @@ local errors = require "sediment.base.errors"
 local has_records = require("sediment.job.output.warnings").has_records
 local history = require "sediment.job.output.history"
 local job_commit = require "sediment.metadata.job_commit"
+local other_writers = require "sediment.job.commit.other_writers"
 local partitions = require "sediment.job.input.partitions"
 local position = require "sediment.topic.position"
 local rebuild = require "sediment.job.commit.rebuild"
@@ -13,6 +14,7 @@ local rebuild = require "sediment.job.commit.rebuild"
 local table_origins = {}
 
 local LOADED = "table '%s' had rows before the job first wrote it"
+local SHARED = "the job of group %s writes table '%s' too"
 local HOOKED = "on_tick or on_done has written to table '%s'"
 
 ---@class sediment.job.table_origins
@@ -74,14 +76,18 @@ local function discarded_tables(run, old)
   return names
 end
 
+-- Returns the reason, and the table.
 local function find_foreign_rows(run, facts, names, summaries)
   local origins = table_origins.load(facts)
   local has_hook_rows = rebuild.hooks(run.script, history.of_table_job(facts))
   for _, name in ipairs(names) do
-    if origins.loaded[name] then return LOADED:format(name) end
+    if origins.loaded[name] then return LOADED:format(name), name end
     if has_hook_rows and origins.hooked[name] and not summaries[name] then
-      return HOOKED:format(name)
+      return HOOKED:format(name), name
     end
+    local topic = errors.must(run.options.store:topic(name))
+    local group = other_writers.find_present(run, { name = name, topic = topic })
+    if group then return SHARED:format(check.shown(group), name), name end
   end
   return nil
 end
@@ -92,8 +98,8 @@ local function find_deleted_input(run, facts, positions)
   local inputs, ids = job_commit.map_of(facts.inputs), job_commit.map_of(facts.ids)
   for _, input in ipairs(run.positions.inputs) do
     local at = partitions.find(positions, input)
-    local first = at and at.first or 0
-    local was_read = at and at.offset > first or not at and inputs[input.topic]
+    local was_read = inputs[input.topic] -- A seek leaves no other sign of that.
+    if at and at.first then was_read = at.offset > at.first end
     local is_recreated = position.is_other_topic(ids[input.topic], input.topic_id)
     local loss = was_read and not is_recreated and rebuild.find_deleted(run, input, at)
     if loss then return loss end
@@ -113,12 +119,14 @@ end
 ---@param run sediment.job.run
 ---@param old sediment.job.old_state
 ---@return string?
+---@return string? table_name if the cause is that table's rows
 function table_origins.find_loss(run, old)
   local facts, names = old.facts, discarded_tables(run, old)
   if facts.resetting or not names[1] then return nil end
+  local loss, name = find_foreign_rows(run, facts, names, old.summaries)
+  if loss then return loss, name end
   local code = facts.incomplete ~= "hooks" and facts.incomplete or old.has_lost_input
-  return find_foreign_rows(run, facts, names, old.summaries) or rebuild.EXPLANATIONS[code]
-    or find_deleted_input(run, facts, old.positions)
+  return rebuild.EXPLANATIONS[code] or find_deleted_input(run, facts, old.positions)
 end
 
 return table_origins
