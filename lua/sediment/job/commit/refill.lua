@@ -4,6 +4,7 @@
 local core = require "sediment.core"
 local declared = require "sediment.job.declared"
 local errors = require "sediment.base.errors"
+local other_writers = require "sediment.job.commit.other_writers"
 local tasks = require "sediment.scheduler.tasks"
 local view_status = require "sediment.table.view_status"
 
@@ -26,16 +27,21 @@ function refill.begin(run)
   end
 end
 
+local function may_take_over(run, tbl)
+  local has_option = run.options.keep_state or other_writers.from_of(run)
+  if not (has_option and declared.is_emptied(run.script, tbl.name)) then return false end
+  return not other_writers.find_present(run, tbl)
+end
+
 --- Lets the job itself read a table that it is refilling, or may take over.
 ---@param job sediment.job.table_job
 ---@param tbl table
 function refill.allow_reads(job, tbl)
   local run = job.run
   if run.is_cluster or run.views then return end
-  local has_option = run.options.keep_state or run.options.from
-  local may_take_over = has_option and declared.is_emptied(run.script, tbl.name)
-  if not (job.record.outputs[tbl.name] or may_take_over) then return end
-  if not (run.phase == "emptying" or is_refilling(tbl.topic)) then return end
+  local is_own = job.record.outputs[tbl.name]
+  if not (is_own and run.phase == "emptying" or is_refilling(tbl.topic)) then return end
+  if not (is_own or may_take_over(run, tbl)) then return end
   tbl.is_unchecked = true
   view_status.refilling_runs[run] = true
   if tbl.map then core.map_ignore_status(tbl.map) end -- Its reads then keep their short paths.
