@@ -51,6 +51,11 @@ describe("a mirror", function()
         assert.equal("a=1 b=1 c=1", sites.words(standby))
       end)
 
+      it("stops at another store whose topic is not compacted yet", function()
+        local second = put(sites.new {}, "c")
+        assert.matches("another store", (select(2, stop(second, standby, id))))
+      end)
+
       it("follows the one store that its code accepts", function()
         local second = put(sites.new(COMPACT), "c")
         local code = stop(second, standby, id)
@@ -103,6 +108,13 @@ describe("a mirror", function()
     assert.equal("c=1", sites.words(unused))
   end)
 
+  it("continues a stream from another store into a compacted topic", function()
+    local hub = sites.new(COMPACT)
+    sites.mirror(put(sites.new {}, "a"), hub, "edge")
+    sites.mirror(put(sites.new {}, "b"), hub, "edge")
+    assert.equal("a=1 b=1", sites.words(hub))
+  end)
+
   describe("with a new source id", function()
     local edge, hub
 
@@ -117,6 +129,16 @@ describe("a mirror", function()
         assert.equal("a=1 b=1", sites.words(hub))
       end)
     end
+
+    it("stops if another source has used that id", function()
+      sites.mirror(edge, hub, "one")
+      sites.mirror(put(sites.new {}, "b"), hub, "two")
+      local code, message = stop(edge, hub, "two")
+      assert.matches("Use the source id 'one' again", message)
+      sites.mirror(edge, hub, "two", { accept = code })
+      sites.mirror(edge, hub, "two")
+      assert.equal("a=1 b=1 a=1", sites.words(hub))
+    end)
 
     it("stops if the old one has continued a plain copy", function()
       sites.copy(edge, hub)

@@ -25,6 +25,7 @@ local Progress = {}
 ---@field topic string of the source
 ---@field id string the topic id of a local source, or else its cluster's id
 ---@field store_id? string of the source's store or cluster
+---@field compacted? integer 1 if the source was compacted
 ---@field source_topic_id? string of a source on a cluster, if librdkafka reports it
 ---@field origin? string the backup that the source was restored from
 ---@field target_id? string the topic id of a local target
@@ -63,6 +64,7 @@ local FIELDS = {
   "clusters", "copied", "mutual", "doubt_ms", "old_target", "rows", "lacks", "truncated", "table",
   "columns", "shape", "moves", "skipped", "path", "source_topic_id", "target_topic_id",
   "target_position", "target_partition", "target_bytes", "store_id", "needs_snapshot",
+  "compacted",
 }
 local PARTITION_FIELDS = {
   "offset", "checked", "read_ms", "position", "old_first_digest", "old_last", "old_last_digest",
@@ -78,6 +80,7 @@ local IS_NUMBER = {
   rows = true, moves = true, target_partition = true, target_bytes = true, offset = true,
   checked = true, read_ms = true, old_last = true, sent = true, replay_end = true, gap = true,
   gap_end = true, last_ms = true, doubt_end = true, doubt_last_ms = true, needs_snapshot = true,
+  compacted = true,
 }
 
 -- `derived` has the fields that are not saved as they are in `values`.

@@ -56,7 +56,7 @@ local function path_digest(source) return core.digest("", { { key = source.log.w
 local function save_identities(session, progress)
   local source, target = session.source, session.target
   progress.id, progress.origin, progress.target_id = source.id, source.origin, target.local_id
-  progress.store_id = source.store_id
+  progress.store_id, progress.compacted = source.store_id, source.is_compacted and 1 or nil
   progress.source_topic_id = source.is_cluster and source.topic_id or nil
   progress.target_topic_id = target.is_cluster and target.topic_id or nil
   progress.path = session.rows and path_digest(source)
@@ -295,6 +295,7 @@ local function after_source_change(session, progress, verdict)
   if source.id ~= progress.id then
     local is_other_store = source.is_cluster or progress.path ~= path_digest(source)
     if session.rows and is_other_store then fail("exists", OTHER_SHARD, session.target.name) end
+    stop_if_sent_by_other(session)
     local earlier = swap_with_earlier_source(session, progress)
     if earlier then return earlier end
   end
@@ -322,7 +323,9 @@ end
 local function endangers_keys(session, progress)
   local source = session.source
   local has_sent = progress.records > 0 or progress.copied ~= nil
-  if not (is_table(session) and has_sent) or session.target:is_empty() then return false end
+  -- A topic that was created without its configs may get them later.
+  local has_keys = is_table(session) or progress.compacted ~= nil
+  if not (has_keys and has_sent) or session.target:is_empty() then return false end
   if origins.is_mutual(session, progress) then return false end -- The other site retains them.
   local verdict = session.source_check:compare(progress)
   if source.id == progress.id then return verdict ~= "same" end
