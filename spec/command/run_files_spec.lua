@@ -39,6 +39,20 @@ describe("sediment run with a file that fails", function()
     assert.same({ 1, 0 }, { status, of.committed() or 0 })
   end)
 
+  it("does not empty a file in a new run", function()
+    of.write [[
+      io.open("out", "w"):close()
+      local out = io.open("out", "a")
+      return { topics = { "t" }, commit_every = 1, on_record = function(r)
+        if r.offset == 2 and RUNS then os.execute "kill -TERM $PPID" end
+        if r.offset == 2 then RUNS = io.open("/dev/full", "a"):write "x" end
+        out:write(r.offset < 2 and r.value or "")
+      end }]]
+    local _, complaint, status = of.run("--follow", "-q")
+    assert.matches("would empty out", complaint)
+    assert.same({ 1, "12" }, { status, disk.read(directory .. "/out") })
+  end)
+
   it("commits no record that it has piped to a command that fails", function()
     of.write(SCRIPT:format("a", "io.popen('cat > /dev/null; exit 7', 'w'):write(r.value):close()"))
     local _, complaint, status = of.run "-q"

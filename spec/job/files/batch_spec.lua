@@ -42,6 +42,27 @@ describe("a script file of store:job with on_batch", function()
     assert.is_true(open <= 3, open) -- LuaJIT can keep the last ones in a stack slot or a trace.
   end)
 
+  it("fails a batch that writes to a file that it has opened without a mode", function()
+    disk.write(directory .. "out", "")
+    local job = start(write("", "on_batch = function() io.open(PATH):write 'x' end"))
+    assert.matches("not open for writing", await_retry(job))
+    assert.equal(0, committed())
+  end)
+
+  it("awaits the command of a pipe that it has dropped", function()
+    local dropping = "on_batch = function() io.popen('cat > /dev/null; exit 7', 'w'):write 'x' end"
+    assert.matches("exit 7", await_retry(start(write("collectgarbage()", dropping))))
+    assert.equal(0, committed())
+  end)
+
+  it("may keep a pipe for its next batches", function()
+    assert(start(write("", [[batch = { max = 1 }, on_batch = function(records)
+      OUT = OUT or io.popen('cat > ' .. PATH, 'w')
+      OUT:write(records[1].value) end]])):wait(60000))
+    assert(rawget(_G, "OUT"):close())
+    assert.equal("123", exported())
+  end)
+
   it("may fail to read a file in on_batch", function()
     local reading = "on_batch = function() OUT = (OUT or 0) + 1 io.open '/':read(1) end"
     assert(start(write("", reading)):wait(60000))

@@ -123,6 +123,54 @@ describe("a script file of store:job whose output fails", function()
     assert.same({ 0, 0 }, { committed(), dead_letters() })
   end)
 
+  it("stops at a write to a file that it has opened without a mode", function()
+    disk.write(fixture.directory .. "out", "")
+    local job = start(write("local out = io.open(PATH)", "dead_letter = 'dead', " .. EXPORT))
+    assert.matches("not open for writing", (select(2, job:wait(2000))))
+    assert.same({ "failed", 0, 0 }, { job:stats().state, committed(), dead_letters() })
+  end)
+
+  describe("in a new run", function()
+    -- The first run commits two records, and then fails to write to another file.
+    local function start_failing(top_level)
+      return start(write(top_level, [[commit_every = 1, on_record = function(r)
+        if r.offset == 2 and not OUT then
+          OUT = true
+          return io.open('/dev/full', 'a'):write 'x':close()
+        end
+        out:write(r.value) end]]))
+    end
+
+    it("does not empty a file that it has created and then appended to", function()
+      local job = start_failing("io.open(PATH, 'w'):write 'head;':close() " .. APPENDING)
+      assert.matches("would empty", (select(2, job:wait(60000))))
+      assert.same({ "head;12", 2, "failed" }, { exported(), committed(), job:stats().state })
+    end)
+
+    it("resumes if it only creates a missing file, or rewrites a whole one", function()
+      local job = start_failing([[io.open(PATH .. '.pid', 'w'):write '1':close()
+        if not io.open(PATH) then io.open(PATH, 'w'):write 'head;':close() end ]] .. APPENDING)
+      assert(job:wait(60000))
+      assert.equal("head;123", exported())
+    end)
+
+    it("does not empty an open file after another cause, as a later job may", function()
+      local script = write("local out = io.open(PATH, 'w')", [[tables = {}, commit_every = 1,
+        on_record = function(r)
+          if r.offset == 2 and not OUT then
+            OUT = true
+            error(require("sediment.base.transient").note "an outage")
+          end
+          out:write(r.value) end]])
+      local job = start(script)
+      assert.matches("would empty", (select(2, job:wait(60000))))
+      assert.equal("12", exported())
+      job:close()
+      assert(start(script):wait(60000))
+      assert.equal("3", exported())
+    end)
+  end)
+
   it("may read from a command that fails", function()
     local reading = "on_record = function() OUT = { io.popen 'exit 1':close() } end"
     assert(start(write("", reading)):wait(60000))

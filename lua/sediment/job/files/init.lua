@@ -31,13 +31,15 @@ function Files:has_failed() return self.opened.failures > self.known_failures en
 ---@return string?
 function Files:failure()
   if not self:has_failed() then return nil end
-  local failure, truncating = self.opened.last_failure, self.opened:find_truncating()
+  local failure, truncating = self.opened.last_failure, self.opened:truncating_names()[1]
+  if self.opened.last_mistake > self.known_failures then return failure end
   if truncating then return STOPPED:format(failure, truncating) end
   return transient.note(REPEATED:format(failure))
 end
 
 ---@return true?, string?, "io"?
 function Files:flush()
+  self.opened:close_dropped_pipes()
   self.opened:flush_all()
   local failure = self:failure()
   if failure then return nil, failure, "io" end
@@ -61,6 +63,7 @@ function Files:begin_call() self.opened.senders[self] = true end
 ---@param has_failed boolean the call itself
 ---@return string?
 function Files:end_call(has_failed)
+  if not has_failed then self.opened:close_dropped_pipes() end
   local failure = self:take_failure()
   if (has_failed or failure) and next(self.opened.entries) then
     -- Retries allocate too little to start a collection, so each would keep a file or a process.
@@ -70,6 +73,12 @@ function Files:end_call(has_failed)
   return failure
 end
 
+--- Call it before a new run, if the job has committed records.
+function Files:protect() self.opened.truncations:protect(self, self.opened:truncating_names()) end
+
+--- Call it after the job's last run.
+function Files:release() self.opened.truncations:release(self) end
+
 --- Gives the host of a job its functions for files.
 ---@param host sediment.job.host
 function Files:serve(host)
@@ -77,6 +86,7 @@ function Files:serve(host)
   function host.output_failure() return self:failure() end
   function host.has_lost_output() return self:has_failed() end
   function host.forget_output() self:take_failure() end
+  function host.protect_output() self:protect() end
   function host.begin_call() self:begin_call() end
   function host.end_call(has_failed) return self:end_call(has_failed) end
 end

@@ -1,6 +1,7 @@
--- The outputs and pipes that a script has open, and the failures of their writes, flushes and
+-- The files and pipes that a script has open, and the failures of their writes, flushes and
 -- closes. Every call that can write to one of them goes through this class, so a failure counts
 -- even if the script ignores it.
+local Truncations = require "sediment.job.files.truncations"
 local core = require "sediment.core"
 
 local io_type = io.type
@@ -15,11 +16,15 @@ local ECHILD, ENFILE, EMFILE, ENOSPC, EDQUOT = 10, 23, 24, 28, 122
 ---@field is_pipe boolean
 ---@field is_output boolean
 ---@field is_written? boolean since its last flush
+---@field is_new? boolean an output pipe that `close_dropped_pipes` has not seen
 
 ---@class sediment.job.opened_files
 ---@field entries table<file*, sediment.job.opened_file> weak
 ---@field failures integer
 ---@field last_failure? string
+---@field last_mistake integer the value of `failures` after the last one that a retry would repeat
+---@field has_new_pipe? boolean
+---@field truncations sediment.job.truncations
 ---@field senders table<sediment.job.files, true> the jobs that are in a call of `on_batch`
 local OpenedFiles = {}
 OpenedFiles.__index = OpenedFiles
@@ -29,7 +34,10 @@ local WEAK_KEYS = { __mode = "k" }
 ---@return sediment.job.opened_files
 function OpenedFiles.new()
   local entries, senders = setmetatable({}, WEAK_KEYS), setmetatable({}, WEAK_KEYS)
-  return setmetatable({ entries = entries, senders = senders, failures = 0 }, OpenedFiles)
+  return setmetatable({
+    entries = entries, senders = senders, failures = 0, last_mistake = 0,
+    truncations = Truncations.new(),
+  }, OpenedFiles)
 end
 
 local function note_failure(self, format, ...)
@@ -37,12 +45,16 @@ local function note_failure(self, format, ...)
 end
 
 local function note_failed_write(self, entry, reason)
+  if not entry.is_output then reason = "it is not open for writing" end
   note_failure(self, "cannot write to a file that the script opened: %s (%s)", reason, entry.name)
+  if not entry.is_output then self.last_mistake = self.failures end
 end
 
 -- ---- opening ----
 
 local function is_output_mode(mode) return type(mode) == "string" and mode:find "[wa+]" ~= nil end
+
+local function is_truncating_mode(mode) return type(mode) == "string" and mode:sub(1, 1) == "w" end
 
 local function add(self, file, name, mode, is_pipe)
   self.entries[file] =
@@ -50,17 +62,25 @@ local function add(self, file, name, mode, is_pipe)
   return file
 end
 
---- Calls `io.open`, and adds the file if it is an output.
+local function open_once(self, open, path, mode)
+  if is_truncating_mode(mode) then return self.truncations:open(open, path, mode) end
+  return open(path, mode)
+end
+
+--- Calls `io.open`, and adds the file.
 ---@param open function
 ---@return file*?, string?, integer?
 function OpenedFiles:open(open, path, mode)
-  local file, message, number = open(path, mode)
+  local file, message, number = open_once(self, open, path, mode)
   -- A script may leave its files to the collector, which does not know that descriptors are scarce.
   if number == EMFILE or number == ENFILE then
     collectgarbage()
-    file, message, number = open(path, mode)
+    file, message, number = open_once(self, open, path, mode)
   end
-  if file then return is_output_mode(mode) and add(self, file, path, mode, false) or file end
+  if file then
+    if is_output_mode(mode) then self.truncations:note_open(path, is_truncating_mode(mode)) end
+    return add(self, file, path, mode or "r", false)
+  end
   if number == ENOSPC or number == EDQUOT then
     note_failure(self, "cannot create a file that the script needs: %s", message)
   end
@@ -72,9 +92,12 @@ end
 ---@return file*?, string?, integer?
 function OpenedFiles:popen(popen, command, mode)
   self:flush_all() -- io.popen would flush them, and ignore the result.
+  if is_truncating_mode(mode) then self.truncations:check_command(command) end
   local file, message, number = popen(command, mode)
   if not file then return nil, message, number end
-  return add(self, file, command, mode or "r", true)
+  add(self, file, command, mode or "r", true)
+  if is_output_mode(mode) then self.entries[file].is_new, self.has_new_pipe = true, true end
+  return file
 end
 
 -- ---- the methods of a file that is in `entries` ----
@@ -145,7 +168,8 @@ end
 ---@param file file*
 function OpenedFiles:collect(file)
   local entry = self.entries[file]
-  if entry and entry.is_output and io_type(file) == "file" then self:close(file) end
+  if not entry or io_type(file) ~= "file" then return end
+  if entry.is_output or not entry.is_pipe then self:close(file) end
 end
 
 -- ---- all files ----
@@ -160,22 +184,37 @@ local function find(self, matches)
   end
 end
 
+--- Closes the output pipes that the script has opened since the last call and has dropped, because
+--- only that shows whether their commands succeed.
+function OpenedFiles:close_dropped_pipes()
+  if not self.has_new_pipe then return end
+  local is_any_open = false
+  for _, entry in pairs(self.entries) do
+    is_any_open, entry.is_new = is_any_open or entry.is_new, nil
+  end
+  self.has_new_pipe = false
+  if is_any_open then collectgarbage() end
+end
+
 ---@param path string
 ---@return boolean
 function OpenedFiles:has_open(path)
-  return find(self, function(entry) return entry.name == path end) ~= nil
+  return find(self, function(entry) return entry.is_output and entry.name == path end) ~= nil
 end
 
 -- A command may be `gzip > FILE`, so a pipe counts too.
-local function truncates(entry) return entry.mode:sub(1, 1) == "w" end
+local function truncates(entry) return is_truncating_mode(entry.mode) end
 
---- Returns the name of a file that the script still has open in the mode "w".
----@return string?
-function OpenedFiles:find_truncating()
-  if not find(self, truncates) then return nil end
-  collectgarbage() -- A call that has failed may have dropped it.
-  local entry = find(self, truncates)
-  return entry and entry.name
+--- Returns the names of the files that the script still has open in the mode "w".
+---@return string[]
+function OpenedFiles:truncating_names()
+  local names = {}
+  if not find(self, truncates) then return names end
+  collectgarbage() -- A call that has failed may have dropped one.
+  for file, entry in pairs(self.entries) do
+    if io_type(file) == "file" and truncates(entry) then table.insert(names, entry.name) end
+  end
+  return names
 end
 
 return OpenedFiles

@@ -1,5 +1,5 @@
 -- The `io` of a script file of store:job. The program's own `io` and the methods that all files
--- share must stay untouched, so the script gets a handle in place of each output and pipe.
+-- share must stay untouched, so the script gets a handle in place of each file and pipe.
 local core = require "sediment.core"
 local library = require "sediment.job.files.library"
 
