@@ -98,7 +98,7 @@ describe("a script file of store:job whose output fails", function()
     fill_disk()
     await_retry(start(write(APPENDING, [[on_record = function(r)
       out:write(("x"):rep(r.offset == 800 and 8192 or 0)) end]])))
-    assert.equal(0, committed())
+    assert.is_true(committed() <= 800) -- A slow `run` commits the records that it has handled.
   end)
 
   for title, opening in pairs {
