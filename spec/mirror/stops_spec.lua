@@ -140,6 +140,15 @@ describe("a mirror", function()
       assert.equal("a=1 b=1 a=1", sites.words(hub))
     end)
 
+    it("stops if the source was restored from before its first mirror", function()
+      local path = support.path()
+      assert(edge.store:backup(path))
+      sites.mirror(put(edge, "b"), hub, "one")
+      local store = support.open(path)
+      local restored = { path = path, store = store, topic = assert(store:topic "t") }
+      assert.matches("another source id", (select(2, stop(restored, hub, "two"))))
+    end)
+
     it("stops if the old one has continued a plain copy", function()
       sites.copy(edge, hub)
       sites.mirror(put(edge, "b"), hub, "one")

@@ -45,12 +45,14 @@ end
 ---@return string?
 function other_senders.find(session)
   local texts, statuses = session.target.progress_topic:others(), statuses_in_source(session)
-  local found, most = nil, 0
+  local origin, found, most = session.source.origin, nil, 0
   for _, id in ipairs(check.sorted_keys(texts)) do
     local other = errors.catch(Progress.decode, texts[id])
     if other and other.records > most then
       local has_status = statuses[id] ~= nil and statuses[id].records > 0
-      if has_status and overlaps(session, other) or other_senders.has_sent(session, other) then
+      local is_newly_restored = origin ~= nil and origin ~= other.origin
+      local is_descendant = (has_status or is_newly_restored) and overlaps(session, other)
+      if is_descendant or other_senders.has_sent(session, other) then
         found, most = id, other.records
       end
     end
