@@ -89,6 +89,14 @@ describe("a short run", function()
     assert.same({ "a\t1\na\tnil\n", "", 0 }, run())
   end)
 
+  it("writes none with --no-commit, or in a backup", function()
+    support.now = (os.time() - 7200) * 1000
+    local backup = support.path()
+    assert(input:append("a", "1", { ttl = "1h" }) and store:backup(backup) and store:close())
+    assert.same({ "a\t1\n", "", 0 }, run "--no-commit")
+    assert.same({ "a\t1\n", "", 0 }, run("--store", backup))
+  end)
+
   it("leaves them to the writers if its store is read-only", function()
     assert(input:append("a", "1", { ttl = "1h" }))
     support.now = support.now + 2 * HOUR

@@ -24,13 +24,21 @@ function expiry.sweep(script, options)
   return nil
 end
 
+-- A tombstone would end the pause of a backup's retention.
+local function is_trial(options)
+  if not options.group then return true end
+  local store = options.store
+  local status = store and check.is_local(store) and core.store_status(store)
+  return status and status.is_paused
+end
+
 --- Call it before the run finds where its inputs end.
 ---@param script table
 ---@param options sediment.job.options
 ---@param host sediment.job.host
 function expiry.sweep_before_start(script, options, host)
   local has_event_loop = host.pace ~= nil -- Such a host is a server, and runs maintenance itself.
-  if has_event_loop then return end
+  if has_event_loop or is_trial(options) then return end
   local failure = errors.unless("unknown_topic", expiry.sweep, script, options)
   if failure then host.notify("the job may keep expired keys: " .. failure, "warning") end
 end
