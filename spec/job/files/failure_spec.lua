@@ -1,6 +1,7 @@
 -- A job of store:job whose script's file fails outside `on_batch`.
 local disk = require "disk"
 local fixture = require "job.files.fixture"
+local new_loop = require "lifecycle.loop"
 local support = require "support"
 
 local EXPORT, await_retry, committed = fixture.EXPORT, fixture.await_retry, fixture.committed
@@ -152,6 +153,22 @@ describe("a script file of store:job whose output fails", function()
         if not io.open(PATH) then io.open(PATH, 'w'):write 'head;':close() end ]] .. APPENDING)
       assert(job:wait(60000))
       assert.equal("head;123", exported())
+    end)
+
+    it("closes the files of the last run, under a scheduler too", function()
+      fill_disk()
+      local scheduler, turn = new_loop()
+      function scheduler.log() end
+      local script = write("local out OUT = OUT or setmetatable({}, { __mode = 'v' })", [[
+        init = function() out = io.open(PATH, 'a') OUT.was_open, OUT[1] = OUT[1] ~= nil, out end,
+        on_record = function() out:write 'x' end]])
+      local job = assert(support.open(fixture.path, { scheduler = scheduler }):job(script))
+      collectgarbage "stop"
+      finally(function() collectgarbage "restart" end)
+      repeat turn() until job:stats().state == "retrying"
+      free_disk()
+      repeat turn() until committed() == 3
+      assert.is_false(rawget(_G, "OUT").was_open)
     end)
 
     it("does not empty an open file after another cause, as a later job may", function()

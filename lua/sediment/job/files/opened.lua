@@ -4,7 +4,7 @@
 local Truncations = require "sediment.job.files.truncations"
 local core = require "sediment.core"
 
-local io_type = io.type
+local io_type, jit = io.type, rawget(_G, "jit")
 local close_file = getmetatable(io.stdout).__index.close
 local close_pipe = core.close_pipe or close_file
 
@@ -135,12 +135,12 @@ end
 
 local function note_failed_close(self, entry, reason, status)
   local has_status = reason == "exit" or reason == "signal"
-  if not entry.is_output then
-    -- A command that is only read matters only to a batch. nginx takes the status of one that ends
-    -- before `close`, which is normal for it.
-    local lacks_status = not has_status and status == ECHILD
-    if lacks_status or not next(self.senders) then return end
-  end
+  local is_in_batch = next(self.senders) ~= nil
+  -- nginx takes the status of a command that ends before `close`. Only a batch that has written to
+  -- it needs that proof. A command that is only read matters only to a batch.
+  local lacks_status = not has_status and status == ECHILD
+  if lacks_status and not (is_in_batch and entry.is_output) then return end
+  if not (is_in_batch or entry.is_output) then return end
   if has_status then
     return note_failure(self, "a command that the script started has ended with %s %d", reason,
       status)
@@ -194,6 +194,14 @@ function OpenedFiles:close_dropped_pipes()
   end
   self.has_new_pipe = false
   if is_any_open then collectgarbage() end
+end
+
+--- Closes the outputs that an earlier run has left to the collector. A deleted file would
+--- otherwise keep its disk full.
+function OpenedFiles:close_dropped()
+  if not find(self, function(entry) return entry.is_output end) then return end
+  if jit then jit.flush() end -- Compiled code can refer to them.
+  collectgarbage()
 end
 
 ---@param path string
