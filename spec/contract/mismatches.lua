@@ -171,6 +171,12 @@ for _, kind in ipairs { "tables", "windows" } do
       assert.equal(2, run(on_copy(), EARLIEST))
     end)
 
+    it("needs force if the old input has lost records", function()
+      delete_all_records()
+      stops(on_copy(), EARLIEST, "were deleted", { "force = true" })
+      assert.equal(2, run(on_copy(), FORCED))
+    end)
+
     it("is counted too with keep_state, which is needed once", function()
       assert.equal(5, run(on_copy(), KEEP_STATE))
       assert.is_nil(run(on_copy()))

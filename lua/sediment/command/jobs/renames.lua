@@ -98,10 +98,10 @@ local function read_script(path)
   return content
 end
 
--- A script whose earlier file is gone, or has the same text, was only moved.
-local function reject_same_name(script, group, value)
-  local path = value:match "^%S+ (.*)$"
-  local other = path and read_script(path)
+-- A script whose earlier file is gone, or has or had the same text, was only moved.
+local function reject_same_name(script, group, digest, value)
+  local old_digest, path = value:match "^(%S+) (.*)$"
+  local other = path and old_digest ~= digest and read_script(path)
   if not other or other == read_script(script.path) then return end
   local name = ("%q"):format(group)
   errors.fail("policy", SAME_NAME:format(name, text.escaped(path), name))
@@ -130,7 +130,7 @@ function renames.check(store, script, given)
   if not tolerate(given, function() scripts, record = open(store, group, value) end) then return end
   if scripts[group] == value then return end
   if scripts[group] and has_commits(store, group) then
-    reject_same_name(script, group, scripts[group])
+    reject_same_name(script, group, digest, scripts[group])
   end
   local resumes = (given.from or "committed") == "committed"
   if resumes and not has_commits(store, group) then reject_rename(store, scripts, digest) end

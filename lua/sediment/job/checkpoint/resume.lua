@@ -92,7 +92,7 @@ local function find_loss(run, saved)
     local loss = at and at.offset > (at.first or 0) and rebuild.find_deleted(run, input, at)
     if loss then return loss end
   end
-  return nil
+  return run.positions:former_loss(saved.positions)
 end
 
 -- Raises if the run would discard a state for good. The file must be just past its metadata.

@@ -114,6 +114,7 @@ end
 ---@field positions sediment.job.position_map
 ---@field summaries table<string, true>
 ---@field has_lost_input? boolean the script no longer reads an input, and has no new one
+---@field former_loss? string what the log lacks of an input that the script has replaced
 
 --- Returns why the log cannot rebuild the tables that starting again would discard, or nil.
 ---@param run sediment.job.run
@@ -126,7 +127,8 @@ function table_origins.find_loss(run, old)
   local loss, name = find_foreign_rows(run, facts, names, old.summaries)
   if loss then return loss, name end
   local code = facts.incomplete ~= "hooks" and facts.incomplete or old.has_lost_input
-  return rebuild.EXPLANATIONS[code] or find_deleted_input(run, facts, old.positions)
+  return rebuild.EXPLANATIONS[code] or old.former_loss
+    or find_deleted_input(run, facts, old.positions)
 end
 
 return table_origins
