@@ -18,10 +18,14 @@ require("sediment.scheduler").blocking.host.log = function() end
 
 local now = os.time() * 1000
 local store, topic, other
-local function open()
-  store = assert(sediment.open(root .. "/s", {
+local function open_store()
+  return assert(sediment.open(root .. "/s", {
     background = false, clock = function() return now end,
   }))
+end
+
+local function open()
+  store = open_store()
   topic = assert(store:topic("t", {
     retention_ms = 0, retention_groups = "g", partitions = has "partitions" and 4 or 1,
     segment_bytes = has "one_segment" and "1GiB" or "1MiB",
@@ -59,6 +63,9 @@ local function work(max, f)
 end
 
 local function job(checkpoint, init, on_record)
+  -- An exactly-once job must not write through the store that runs it.
+  local second_store = open_store()
+  other = assert(second_store:topic "other")
   local running = assert(store:job {
     group = "g", topics = { "t" }, exactly_once = true, checkpoint = checkpoint, init = init,
     on_record = function(record)
@@ -69,6 +76,7 @@ local function job(checkpoint, init, on_record)
   local done, message, code = running:wait(5000)
   assert(done or code == "disk_full" or code == "timeout", message)
   running:close()
+  assert(second_store:close())
   local sums = assert(store:kv "sums")
   count = 0
   for key = 0, KEYS - 1 do count = count + (tonumber(sums:get(key)) or 0) end
