@@ -47,16 +47,18 @@ local function with_store(f)
   assert(store:close())
 end
 
--- Returns seconds, and megabytes of private memory.
+-- Returns seconds, and megabytes of private memory. Each run is a new job, which may take over the
+-- table of a deleted group.
 local runs = 0
 local function run(kind, input, name, coalesces)
   runs = runs + 1
   local command = "unset LUA_PATH LUA_CPATH; %s ./bin/sediment run -q --store %s/store " ..
-    "--group g%d %s/job.lua %s %s %s %s 2>&1"
+    "--keep-state --group g%d %s/job.lua %s %s %s %s 2>&1"
   local pipe = assert(io.popen(command:format(arg[-1], directory, runs, directory, kind,
     input, name or ("counts" .. runs), coalesces)))
   local said = pipe:read "*a"
   pipe:close()
+  with_store(function(store) assert(store:delete_group("g" .. runs), said) end)
   local seconds, kilobytes = said:match "([%d.]+)\t(%d+)\n$"
   return tonumber((assert(seconds, said))), tonumber(kilobytes) * 1024 / 1e6
 end
