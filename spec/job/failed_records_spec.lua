@@ -112,6 +112,20 @@ for kind, fields in pairs {
       end
     end)
 
+    it("stops if a hook returns a failure", function()
+      for _, name in ipairs { "init", "on_commit" } do
+        local hook = { [name] = function() return nil, "not now" end }
+        fails("script", "not now", (script(function() end, hook)))
+        assert.equal(0, committed())
+      end
+    end)
+
+    it("makes a dead letter of a tombstone whose key does not fit its format", function()
+      assert(input:alter { cleanup_policy = "compact" } and input:append("k", nil))
+      assert(drain((script(nil, { dead_letter = "bad", key_format = "int32" }))))
+      assert.same({ 4, 4 }, { committed(), letters() })
+    end)
+
     it("stops if a hook ignores a failed write", function()
       local built, own = script(function() end)
       function built.on_commit() own.out:append("k", OVERSIZE) end
@@ -158,6 +172,20 @@ describe("an exactly-once job", function()
   after_each(fixture.cleanup)
 
   local function script(fields) return fixture.script({ tables = { n = {} } }, fields) end
+
+  it("keeps a window whose on_close returns a failure", function()
+    support.now = support.now + 1000
+    assert(input:append("k", 4))
+    local closed
+    local window = { size_ms = 1000, grace_ms = 0, on_close = function() return false, "503" end }
+    local built = script { windows = { w = window }, on_record = function(record, db)
+      db.w:add("k", record, function(n) return (n or 0) + 1 end)
+    end }
+    fails("script", "503.*in on_close", built)
+    function window.on_close(_, n) closed = n end
+    assert(drain(built))
+    assert.equal(3, tonumber(closed))
+  end)
 
   it("discards the other writes of a record whose write has failed", function()
     assert(drain(script { dead_letter = "bad", on_record = function(record, db)

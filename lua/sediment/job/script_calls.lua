@@ -31,6 +31,7 @@ local OWN_INPUT = "the job writes to topic '%s', which it reads because the scri
 ---@field since integer the checkpoint of base/transient.lua, likewise
 ---@field failure string|false of the first write that has failed in the present call
 ---@field mistake string|false stops the job, even if the script has caught its error
+---@field files sediment.job.opened_files|false if the present record has opened an output pipe
 local ScriptCalls = {}
 ScriptCalls.__index = ScriptCalls
 
@@ -58,8 +59,9 @@ function ScriptCalls.new(script, options, host)
   local self = setmetatable({
     implied_inputs = implied_inputs(script), store = watched_store(script, options, host),
     is_exactly_once = script.exactly_once == true, is_calling = false, failure = false,
-    mistake = false, epoch = 0, since = 0,
+    mistake = false, files = false, epoch = 0, since = 0,
   }, ScriptCalls)
+  if host.offer_pipes and not script.views then host.offer_pipes(self) end
   if not self.store then return self end
   self.is_local = check.is_local(self.store)
   self.life = (self.is_local and core or require "sediment.kafka.core").life(self.store)
@@ -80,9 +82,16 @@ function ScriptCalls:enter()
   if self.is_guard and self.is_local then core.guard_writes(self.store, true) end
 end
 
+local function release_pipes(self)
+  local files = self.files
+  self.files = false
+  files:release_pipes(self)
+end
+
 function ScriptCalls:leave()
   if not self.is_calling then return end
   self.is_calling = false
+  if self.files then release_pipes(self) end
   if not self.store then return end
   watched_writes.remove(self.life, self)
   if self.is_guard and self.is_local then core.guard_writes(self.store, false) end
@@ -101,6 +110,20 @@ local function reject(self, problem)
   self.mistake = mistakes.note(problem)
   usage.raise(problem)
 end
+
+--- Returns whether a record has opened the new output pipe. Until that record ends, the pipe has
+--- no output of earlier ones, so its failure concerns only that record.
+---@param files sediment.job.opened_files
+---@return boolean
+function ScriptCalls:adopt_pipe(files)
+  if not (self.is_calling and self.run.calling and is_scripts_write(self)) then return false end
+  self.files = files
+  return true
+end
+
+--- The command may reject this record every time, so the job stops before it.
+---@param message string
+function ScriptCalls:note_failed_pipe(message) self.mistake = self.mistake or message end
 
 --- Raises if the job would read what it is about to write.
 ---@param name string
@@ -167,17 +190,20 @@ local function checked_on_record(self, on_record)
     if third and result == true and not message and type(third) == "string" then
       fail(self, third)
     end
+    if self.files then release_pipes(self) end
     if self.failure or self.mistake then check_writes(self, result) end
   end
 end
 
+local function check_results(self, result, message)
+  if not result and message ~= nil then fail(self, text_of(message)) end
+  if self.failure or self.mistake then check_writes(self, result) end
+  return result
+end
+
 -- For the functions that may run as a part of a record.
 local function checked_part(self, f)
-  return function(...)
-    local result = f(...)
-    if self.failure or self.mistake then check_writes(self, result) end
-    return result
-  end
+  return function(...) return check_results(self, f(...)) end
 end
 
 -- The shipment judges any results. After an error, the run calls `leave`.
@@ -193,7 +219,7 @@ local function checked_on_batch(self, on_batch)
   end
 end
 
-local function call_checked(self, f, ...) check_writes(self, (f(...))) end
+local function call_checked(self, f, ...) check_results(self, f(...)) end
 
 --- Returns the script with functions that raise those failures.
 ---@param script table

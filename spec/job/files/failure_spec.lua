@@ -117,11 +117,26 @@ describe("a script file of store:job whose output fails", function()
     end)
   end
 
-  it("commits no record that it has piped to a command that fails", function()
-    local job = start(write("", [[dead_letter = 'dead', on_record = function(r)
-      assert(io.popen('cat > /dev/null; exit 7', 'w'):write(r.value):close()) end]]))
-    assert.matches("has ended with exit 7", await_retry(job))
-    assert.same({ 0, 0 }, { committed(), dead_letters() })
+  for title, ending in pairs {
+    asserted = "assert(pipe:write(r.value):close())", ignored = "pipe:write(r.value):close()",
+    dropped = "pipe:write(r.value)", ["cut short"] = "assert(pipe:write(('x'):rep(1e6)))",
+  } do
+    it("stops at the record whose command fails, if that is " .. title, function()
+      local job = start(write("", ([[dead_letter = 'dead', on_record = function(r)
+        OUT = (OUT or '') .. r.value
+        local pipe = io.popen(r.value == '2' and 'exit 7' or 'cat > /dev/null', 'w')
+        %s end]]):format(ending)))
+      assert.matches("that the script .*in record t%-0@1", (select(2, job:wait(3000))))
+      assert.same({ "12", 1, 0 }, { rawget(_G, "OUT"), committed(), dead_letters() })
+    end)
+  end
+
+  it("resumes from its last commit if a pipe fails that earlier records have used", function()
+    local job = start(write("local pipe", [[on_record = function(r)
+      pipe = pipe or io.popen('cat > /dev/null; exit 7', 'w')
+      if r.value == '3' then pipe:close() end end]]))
+    assert.matches("has ended with exit 7; nothing is committed", await_retry(job))
+    assert.is_true(committed() < 3)
   end)
 
   it("stops at a write to a file that it has opened without a mode", function()

@@ -87,6 +87,7 @@ function Files:serve(host)
   function host.has_lost_output() return self:has_failed() end
   function host.forget_output() self:take_failure() end
   function host.protect_output() self:protect() end
+  function host.offer_pipes(calls) self.opened.callers[calls] = true end
   function host.begin_call() self:begin_call() end
   function host.end_call(has_failed) return self:end_call(has_failed) end
 end

@@ -17,12 +17,15 @@ local ECHILD, ENFILE, EMFILE, ENOSPC, EDQUOT = 10, 23, 24, 28, 122
 ---@field is_output boolean
 ---@field is_written? boolean since its last flush
 ---@field is_new? boolean an output pipe that `close_dropped_pipes` has not seen
+---@field owner? sediment.job.script_calls while the record that has opened this pipe is handled
+---@field has_failed? boolean in that time
 
 ---@class sediment.job.opened_files
 ---@field entries table<file*, sediment.job.opened_file> weak
 ---@field failures integer
 ---@field last_failure? string
 ---@field last_mistake integer the value of `failures` after the last one that a retry would repeat
+---@field callers table<sediment.job.script_calls, true> weak; those of the script's runs
 ---@field has_new_pipe? boolean
 ---@field truncations sediment.job.truncations
 ---@field senders table<sediment.job.files, true> the jobs that are in a call of `on_batch`
@@ -36,7 +39,7 @@ function OpenedFiles.new()
   local entries, senders = setmetatable({}, WEAK_KEYS), setmetatable({}, WEAK_KEYS)
   return setmetatable({
     entries = entries, senders = senders, failures = 0, last_mistake = 0,
-    truncations = Truncations.new(),
+    truncations = Truncations.new(), callers = setmetatable({}, WEAK_KEYS),
   }, OpenedFiles)
 end
 
@@ -44,9 +47,16 @@ local function note_failure(self, format, ...)
   self.failures, self.last_failure = self.failures + 1, format:format(...)
 end
 
+local function note_failure_of(self, entry, format, ...)
+  if not entry.owner then return note_failure(self, format, ...) end
+  entry.has_failed = true
+  entry.owner:note_failed_pipe(format:format(...))
+end
+
 local function note_failed_write(self, entry, reason)
   if not entry.is_output then reason = "it is not open for writing" end
-  note_failure(self, "cannot write to a file that the script opened: %s (%s)", reason, entry.name)
+  note_failure_of(self, entry, "cannot write to a file that the script opened: %s (%s)", reason,
+    entry.name)
   if not entry.is_output then self.last_mistake = self.failures end
 end
 
@@ -96,7 +106,12 @@ function OpenedFiles:popen(popen, command, mode)
   local file, message, number = popen(command, mode)
   if not file then return nil, message, number end
   add(self, file, command, mode or "r", true)
-  if is_output_mode(mode) then self.entries[file].is_new, self.has_new_pipe = true, true end
+  local entry = self.entries[file]
+  if not entry.is_output then return file end
+  entry.is_new, self.has_new_pipe = true, true
+  for caller in pairs(self.callers) do
+    if caller:adopt_pipe(self) then entry.owner = caller end
+  end
   return file
 end
 
@@ -142,10 +157,11 @@ local function note_failed_close(self, entry, reason, status)
   if lacks_status and not (is_in_batch and entry.is_output) then return end
   if not (is_in_batch or entry.is_output) then return end
   if has_status then
-    return note_failure(self, "a command that the script started has ended with %s %d", reason,
-      status)
+    return note_failure_of(self, entry, "a command that the script started has ended with %s %d",
+      reason, status)
   end
-  note_failure(self, "cannot close a file that the script opened: %s (%s)", reason, entry.name)
+  note_failure_of(self, entry, "cannot close a file that the script opened: %s (%s)", reason,
+    entry.name)
 end
 
 ---@param file file*
@@ -194,6 +210,18 @@ function OpenedFiles:close_dropped_pipes()
   end
   self.has_new_pipe = false
   if is_any_open then collectgarbage() end
+end
+
+--- Call it when the record that has opened some pipes ends.
+---@param owner sediment.job.script_calls
+function OpenedFiles:release_pipes(owner)
+  self:close_dropped_pipes()
+  for file, entry in pairs(self.entries) do
+    if entry.owner == owner then
+      if entry.has_failed then self:close(file) end
+      entry.owner = nil
+    end
+  end
 end
 
 --- Closes the outputs that an earlier run has left to the collector. A deleted file would
