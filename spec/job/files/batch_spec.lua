@@ -55,6 +55,14 @@ describe("a script file of store:job with on_batch", function()
     assert.equal(0, committed())
   end)
 
+  for _, ending in ipairs { "out:write 'x'", "out:write 'x' and out:flush()" } do
+    it("may return " .. ending, function()
+      local fields = ("on_batch = function() return %s end"):format(ending)
+      assert(start(write("local out = io.open(PATH, 'a')", fields)):wait(60000))
+      assert.same({ "x", 3 }, { exported(), committed() })
+    end)
+  end
+
   it("may keep a pipe for its next batches", function()
     assert(start(write("", [[batch = { max = 1 }, on_batch = function(records)
       OUT = OUT or io.popen('cat > ' .. PATH, 'w')

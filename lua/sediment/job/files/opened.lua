@@ -129,13 +129,13 @@ function OpenedFiles:write(file, ...)
 end
 
 ---@param file file*
----@return file*?, string?, integer?
+---@return true?, string?, integer?
 function OpenedFiles:flush(file)
   local entry = self.entries[file]
-  if not (entry and entry.is_output) then return file end
+  if not (entry and entry.is_output) then return true end
   entry.is_written = false
   local is_flushed, reason, number = core.flush_stream(file)
-  if is_flushed then return file end
+  if is_flushed then return true end
   note_failed_write(self, entry, reason)
   return nil, reason, number
 end

@@ -153,12 +153,19 @@ local function take_records(self)
   return records
 end
 
+-- The result of a write that has succeeded. Under store:job, a handle stands for the file.
+local function is_file(value)
+  if type(value) ~= "userdata" then return false end
+  local meta = getmetatable(value)
+  return io.type(value) ~= nil or type(meta) == "table" and meta.__name == "FILE*"
+end
+
 -- Takes the results of xpcall. Returns nil if the batch was delivered. Otherwise it returns a
 -- message, and whether the batch may have been delivered too, so that it must not be repeated.
 local function failure_of(script, has_returned, ...)
   local result, reason = ...
   if not has_returned then return result, false end
-  if result == true or select("#", ...) == 0 then return nil end
+  if result == true or select("#", ...) == 0 or is_file(result) then return nil end
   if result then return script.chunk .. ": " .. UNCLEAR:format(check.shown(result)), true end
   if reason == nil then reason = "on_batch has returned " .. tostring(result) end
   return script.chunk .. ": " .. job_script.message_of(reason), false
