@@ -31,11 +31,7 @@ local BACKLOGS = rawget(_G, "jit") and {
 }
 
 -- Arguments of spec/full_disk/export.lua.
-local EXPORTS = {
-  "records a file", "records a directory", "records a all", "records a+ space", "records w all",
-  "batches a file", "batches a+ space", "scratch a file", "twins w space", "commands a back",
-  "commands w back",
-}
+local EXPORTS = { "records file", "records space", "batches file", "commands space" }
 
 local function run(fs, command)
   local dir = support.path()
@@ -105,7 +101,7 @@ for _, fs in ipairs(FILE_SYSTEMS) do
     -- The case needs an exact amount of free space.
     if fs.name == "tmpfs" then
       for _, case in ipairs(EXPORTS) do
-        it("blocks an export, which resumes once its file is moved away: " .. case, function()
+        it("blocks an export, which resumes once there is space: " .. case, function()
           if mountable == nil then mountable = run(fs, "true") == 0 end
           if not mountable then return pending("needs the right to mount " .. fs.name) end
           local _, output = run(fs, LUA .. " spec/full_disk/export.lua " .. case)
