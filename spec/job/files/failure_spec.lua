@@ -203,6 +203,17 @@ describe("a script file of store:job whose output fails", function()
     end)
   end)
 
+  it("is not stopped by the dead pipe of a job before it", function()
+    local script = write([[local old = OUT
+      OUT = io.popen(old and 'cat > /dev/null' or 'exit 1', 'w') os.execute 'sleep 0.1']],
+      "on_record = function() if old then old:close() old = nil end OUT:write 'x' end")
+    local first = start(script)
+    assert.is_nil((first:wait(60000)))
+    first:close()
+    assert(start(script):wait(60000))
+    assert(rawget(_G, "OUT"):close())
+  end)
+
   it("may read from a command that fails", function()
     local reading = "on_record = function() OUT = { io.popen 'exit 1':close() } end"
     assert(start(write("", reading)):wait(60000))

@@ -18,7 +18,7 @@ local ECHILD, ENFILE, EMFILE, ENOSPC, EDQUOT = 10, 23, 24, 28, 122
 ---@field is_written? boolean since its last flush
 ---@field is_new? boolean an output pipe that `close_dropped_pipes` has not seen
 ---@field owner? sediment.job.script_calls while the record that has opened this pipe is handled
----@field has_failed? boolean in that time
+---@field is_broken? boolean a write to this pipe has failed, so its status would add nothing
 
 ---@class sediment.job.opened_files
 ---@field entries table<file*, sediment.job.opened_file> weak
@@ -49,11 +49,11 @@ end
 
 local function note_failure_of(self, entry, format, ...)
   if not entry.owner then return note_failure(self, format, ...) end
-  entry.has_failed = true
   entry.owner:note_failed_pipe(format:format(...))
 end
 
 local function note_failed_write(self, entry, reason)
+  entry.is_broken = entry.is_pipe
   if not entry.is_output then reason = "it is not open for writing" end
   note_failure_of(self, entry, "cannot write to a file that the script opened: %s (%s)", reason,
     entry.name)
@@ -149,6 +149,7 @@ function OpenedFiles:flush_if_written(file)
 end
 
 local function note_failed_close(self, entry, reason, status)
+  if entry.is_broken then return end -- Otherwise it could fail a later job of the script.
   local has_status = reason == "exit" or reason == "signal"
   local is_in_batch = next(self.senders) ~= nil
   -- nginx takes the status of a command that ends before `close`. Only a batch that has written to
@@ -218,7 +219,7 @@ function OpenedFiles:release_pipes(owner)
   self:close_dropped_pipes()
   for file, entry in pairs(self.entries) do
     if entry.owner == owner then
-      if entry.has_failed then self:close(file) end
+      if entry.is_broken then self:close(file) end
       entry.owner = nil
     end
   end
