@@ -7,7 +7,7 @@ local failures = require "sediment.job.view.failures"
 local memo = require "sediment.job.view.memo"
 local scans = require "sediment.job.view.scans"
 local suspects = require "sediment.job.view.suspects"
-local view_status = require "sediment.table.view_status"
+local view_errors = require "sediment.table.view_errors"
 
 local inherited = {}
 
@@ -28,7 +28,7 @@ local function open_list(view)
     local has_rows = upstream.kind == "map" and upstream.raising_count > 0 and not upstream.is_blank
     return has_rows and upstream.memo:range(memo.RAISING) or nil
   end
-  local notes = input.row_error and view_status.open_memo(job.run.options.store, input.name)
+  local notes = input.row_error and view_errors.open_memo(job.run.options.store, input.name)
   if not notes then return nil end
   local next_key = notes:range { prefix = memo.RAISING }
   return function()
@@ -95,7 +95,7 @@ local function read_in_other_job(view, id)
   if text and not input.row_error then return text end
   local store = view.job.run.options.store
   local is_failing = core.view_status(input.topic) == "failing"
-  local notes = is_failing and view_status.open_memo(store, input.name)
+  local notes = is_failing and view_errors.open_memo(store, input.name)
   local message = notes and notes:get(memo.RAISING .. failures.of_row(id)) or nil
   if message or text or not (is_failing or input.row_error) then return text, message end
   return (input.kv:get(id))

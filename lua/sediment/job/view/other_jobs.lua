@@ -6,7 +6,7 @@ local ends = require "sediment.job.input.ends"
 local errors = require "sediment.base.errors"
 local job_commit = require "sediment.metadata.job_commit"
 local versions = require "sediment.job.view.versions"
-local view_status = require "sediment.table.view_status"
+local view_errors = require "sediment.table.view_errors"
 
 local other_jobs = {}
 
@@ -22,7 +22,7 @@ local function group_if_running(job, input)
   local store = job.run.options.store
   -- Without an event loop, another job of this process cannot work while this one does.
   local is_own = (core.life(store).declared_views or {})[input.name] and not job.has_event_loop
-  local memo = input.is_view and not is_own and view_status.open_memo(store, input.name)
+  local memo = input.is_view and not is_own and view_errors.open_memo(store, input.name)
   local version = memo and versions.read(memo)
   if not version then return nil end
   local group = errors.unless("not_found", store.group, store, version.consumer_group)
