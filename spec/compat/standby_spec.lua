@@ -31,6 +31,11 @@ local function describe_fixture(archive)
     assert.equal(1, sites.mirror(open("store", "users"), standby).records)
   end)
 
+  it("knows that its source was compacted", function()
+    local standby = extract(archive)("standby", "users")
+    assert.matches("another store", (select(2, sites.stop(new_store("users", {}), standby))))
+  end)
+
   it("still needs the snapshot of a recreated source", function()
     local open = extract(archive)
     local source, standby = open("store", "events"), open("standby", "events")
