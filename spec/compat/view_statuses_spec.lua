@@ -69,6 +69,7 @@ local function cases(archive)
   it("confirm their suspects, stay barren, and finish their first build", function()
     local store = support.open(directory .. "store")
     assert.equal("visit", (store:kv "suspect.memo":get "Srow/a"))
+    assert.equal("", (store:kv "suspect.memo":get "Krow/a"))
     for name, status in pairs { suspect = 1, barren = 1, new = 0 } do
       assert.equal(status, select(2, run(name .. ".lua")))
     end
