@@ -175,12 +175,13 @@ describe("a job", function()
     end)
 
     for _, keys in ipairs { "aab", "baa" } do
-      it("warns if compaction has removed unread records of " .. keys, function()
+      it("stops if compaction has removed unread records of " .. keys, function()
         assert(input:alter { cleanup_policy = "compact" })
         assert.equal("", warnings(counting()))
         for key in keys:gmatch "." do assert(input:append(key, 1)) end
         assert(input:roll() and input:compact())
-        assert.matches("compaction has removed records of topic 't'", warnings(counting()))
+        fixture.fails("policy", "compaction has removed records of topic 't'", counting())
+        assert.matches("compaction has removed", warnings(counting(), { keep_state = true }))
         assert.matches("compaction", warnings(with_table(type, { group = "h", rebuild = false })))
         assert.equal("", warnings(with_table(type, { group = "i" })))
         close_all()
