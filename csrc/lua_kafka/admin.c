@@ -3,7 +3,7 @@
 
 #include "base/clock.h"
 #include "kafka/topic/id.h"
-#include "lua_kafka/sdkl.h"
+#include "lua_kafka/partition_count.h"
 
 /* The strings are kept by the table: nothing may change it while the array is in use. */
 sdk_setting *sdkl_settings(lua_State *L, int index, size_t *count) {

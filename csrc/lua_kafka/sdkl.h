@@ -108,9 +108,6 @@ void sdkl_open_reader(lua_State *L);
 void sdkl_close_readers(sdkl_store *s);
 int sdkl_topic_open(lua_State *L);                             /* core.topic_of, core.name, core.replicas, core.bounds */
 int sdkl_topic_name(lua_State *L);
-/* Takes the partition at `index`, which only a topic without another may omit. Returns 0 or a
-** failure. The topic is argument 1. */
-int sdkl_partition_at(lua_State *L, int index, int64_t until, int32_t *partition);
 int sdkl_recent_partitions(lua_State *L);
 int sdkl_partitioner(lua_State *L);
 int sdkl_replicas(lua_State *L);

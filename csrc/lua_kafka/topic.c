@@ -4,36 +4,20 @@
 #include "kafka/topic/new_topics.h"
 #include "lua_common/one_partition.h"
 #include "lua_common/times.h"
-#include "lua_kafka/sdkl.h"
+#include "lua_kafka/partition_count.h"
 
 /* ---- opening and closing ---- */
-
-typedef struct counting {
-  char *const *topic;                     /* NULL: it was closed meanwhile */
-  bool fresh;                             /* it was just made: brokers that do not know it yet will */
-  bool quick;                             /* it is made when it is missing: whoever knows better says so then */
-  bool missing;
-  int32_t count;
-} counting;
-
-static int try_count(sdkl_store *s, void *of, int timeout_ms) {
-  counting *c = of;
-  if (!*c->topic) return sdm_fail(SDM_CLOSED, "the topic is closed");
-  int rc = sdk_partitions(s->client, *c->topic, c->fresh, timeout_ms, &c->count);
-  c->missing = rc == SDM_UNKNOWN_TOPIC;
-  return c->missing && c->fresh ? SDM_TIMEOUT : c->missing && c->quick ? 0 : rc;
-}
 
 /* core.topic_of(store, name [, "fresh", "quick" or "known"]) -> topic | nil, message, code. Known: it is not looked for. */
 int sdkl_topic_open(lua_State *L) {
   sdkl_store *s = sdkl_store_check(L, 1);
   char *name = (char *)(uintptr_t)sdml_text(L, 2, 2, "name");
   const char *how = luaL_optstring(L, 3, "");
-  counting c = { .topic = &name, .fresh = *how == 'f', .quick = *how == 'q' };
+  sdkl_counting c = { .topic = &name, .fresh = *how == 'f', .quick = *how == 'q' };
   lua_settop(L, 2);
   int rc = sdkl_usable(s);
   if (rc == 0 && c.fresh) sdk_new_topics_add(s->client, name);
-  if (rc == 0 && *how != 'k') rc = sdkl_try_for(L, s, try_count, &c);
+  if (rc == 0 && *how != 'k') rc = sdkl_try_for(L, s, sdkl_try_count, &c);
   if (rc == 0 && c.missing) rc = SDM_UNKNOWN_TOPIC;
   if (rc < 0) return sdml_fail(L, rc);
   sdkl_topic *t = sdml_new(L, sizeof *t, SDKL_TOPIC, 1);
@@ -82,19 +66,9 @@ int sdkl_store_of(lua_State *L) {
 
 /* ---- look-ups ---- */
 
-/* Asks the cluster. Returns the count or a failure. */
-static int count_partitions(lua_State *L, sdkl_topic *t, int64_t until) {
-  counting c = { .topic = &t->name };
-  int rc = sdkl_usable(t->store);
-  if (rc == 0) rc = sdkl_try_until(L, t->store, until, try_count, &c);
-  if (rc < 0) return rc;
-  sdkl_note_count(t, c.count, c.count != t->partitions);
-  return c.count;
-}
-
 static int topic_partitions(lua_State *L) {
   sdkl_topic *t = sdkl_topic_self(L);
-  int count = count_partitions(L, t, sdkl_patience(t->store));
+  int count = sdkl_count_partitions(L, t, sdkl_patience(t->store));
   return sdml_done_with(L, count, count);
 }
 
@@ -107,16 +81,8 @@ int sdkl_recent_partitions(lua_State *L) {
   return sdml_done_with(L, rc, t->partitions);
 }
 
-int sdkl_partition_at(lua_State *L, int index, int64_t until, int32_t *partition) {
-  int rc = sdml_number_of_partition(L, index, index, partition);
-  if (rc < 0 || !lua_isnoneornil(L, index)) return rc;
-  sdkl_topic *t = sdkl_topic_self(L);
-  int count = count_partitions(L, t, until);
-  return sdml_require_one_partition(L, index, t->name, count);
-}
-
 static int try_replicas(sdkl_store *s, void *of, int timeout_ms) {
-  counting *c = of;
+  sdkl_counting *c = of;
   if (!*c->topic) return sdm_fail(SDM_CLOSED, "the topic is closed");
   return sdk_replicas(s->client, *c->topic, timeout_ms, &c->count);
 }
@@ -124,7 +90,7 @@ static int try_replicas(sdkl_store *s, void *of, int timeout_ms) {
 /* core.replicas(topic) -> how many, the fewest that a partition has | nil, message, code */
 int sdkl_replicas(lua_State *L) {
   sdkl_topic *t = sdkl_topic_check(L, 1);
-  counting c = { .topic = &t->name };
+  sdkl_counting c = { .topic = &t->name };
   int rc = sdkl_query(L, t->store, try_replicas, &c);
   return sdml_done_with(L, rc, c.count);
 }
