@@ -83,7 +83,7 @@ function ScriptCalls:enter()
 end
 
 local function release_pipes(self)
-  local files = self.files
+  local files = self.files --[[@as sediment.job.opened_files]]
   self.files = false
   files:release_pipes(self)
 end

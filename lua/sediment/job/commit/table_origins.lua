@@ -98,7 +98,7 @@ local function find_deleted_input(run, facts, positions)
   local inputs, ids = job_commit.map_of(facts.inputs), job_commit.map_of(facts.ids)
   for _, input in ipairs(run.positions.inputs) do
     local at = partitions.find(positions, input)
-    local was_read = inputs[input.topic] -- A seek leaves no other sign of that.
+    local was_read = inputs[input.topic] ~= nil -- A seek leaves no other sign of that.
     if at and at.first then was_read = at.offset > at.first end
     local is_recreated = position.is_other_topic(ids[input.topic], input.topic_id)
     local loss = was_read and not is_recreated and rebuild.find_deleted(run, input, at)

@@ -207,7 +207,8 @@ function OpenedFiles:close_dropped_pipes()
   if not self.has_new_pipe then return end
   local is_any_open = false
   for _, entry in pairs(self.entries) do
-    is_any_open, entry.is_new = is_any_open or entry.is_new, nil
+    if entry.is_new then is_any_open = true end
+    entry.is_new = nil
   end
   self.has_new_pipe = false
   if is_any_open then collectgarbage() end

@@ -10,14 +10,14 @@ local PATHS_MAX = 1000 -- A script may create a file for each record. A new run 
 ---@class sediment.job.truncations
 ---@field modes table<string, "w"|"a"> the last mode of each path that was opened in the mode "w"
 ---@field count integer of those
----@field protected table<sediment.job.files, table<string, true>> paths and commands, by job
+---@field guarded table<sediment.job.files, table<string, true>> paths and commands, by job
 local Truncations = {}
 Truncations.__index = Truncations
 
 ---@return sediment.job.truncations
 function Truncations.new()
-  local protected = setmetatable({}, { __mode = "k" })
-  return setmetatable({ modes = {}, count = 0, protected = protected }, Truncations)
+  local guarded = setmetatable({}, { __mode = "k" })
+  return setmetatable({ modes = {}, count = 0, guarded = guarded }, Truncations)
 end
 
 --- Call it after the script has opened an output.
@@ -35,19 +35,19 @@ end
 ---@param job sediment.job.files
 ---@param open_names string[]
 function Truncations:protect(job, open_names)
-  local names = self.protected[job] or {}
+  local names = self.guarded[job] or {}
   for _, name in ipairs(open_names) do names[name] = true end
   for path, mode in pairs(self.modes) do
     if mode == "a" then names[path] = true end
   end
-  self.protected[job] = names
+  self.guarded[job] = names
 end
 
 ---@param job sediment.job.files
-function Truncations:release(job) self.protected[job] = nil end
+function Truncations:release(job) self.guarded[job] = nil end
 
 local function is_protected(self, name)
-  for _, names in pairs(self.protected) do
+  for _, names in pairs(self.guarded) do
     if names[name] then return true end
   end
   return false
@@ -66,7 +66,7 @@ function Truncations:open(open, path, mode)
     probe:close()
     reject(path)
   end
-  for _, names in pairs(self.protected) do names[path] = nil end
+  for _, names in pairs(self.guarded) do names[path] = nil end
   local file
   file, message, number = open(path, mode)
   probe:close()
