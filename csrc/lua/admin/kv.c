@@ -20,6 +20,14 @@ static int topic_kind(lua_State *L) {
   return 1;
 }
 
+/* core.declared_formats(topic) -> format, key format; nil for each that is not declared */
+static int declared_formats(lua_State *L) {
+  const sdm_config_set *config = &sdml_topic_check(L, 1)->topic->entry.config;
+  lua_pushstring(L, sdm_config_format(config));
+  lua_pushstring(L, sdm_config_key_format(config));
+  return 2;
+}
+
 /* core.claim_kind(topic, kind) -> true | nil, message, code */
 static int claim_kind(lua_State *L) {
   sdm_topic_kind kind = sdml_check_kind(L, 2);
@@ -35,6 +43,7 @@ static int script_deletes_segments(lua_State *L) {
 
 const luaL_Reg sdml_kv_functions[] = {
     {"topic_kind", topic_kind},
+    {"declared_formats", declared_formats},
     {"claim_kind", claim_kind},
     {"script_deletes_segments", script_deletes_segments},
     {NULL, NULL},
