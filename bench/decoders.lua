@@ -1,7 +1,7 @@
 -- CPU time to decode a row of 15 columns into a Lua table, relative to lua-cjson on the same row as
 -- JSON. Run it with `make bench-changelogs`.
 local cjson = require "cjson"
-local json = require "sediment.table.values.json"
+local json = require "sediment.format.json"
 local serde = require "sediment.serde"
 local wire = require "serde.wire"
 
@@ -110,11 +110,10 @@ print(rawget(_G, "jit") and "LuaJIT" or _VERSION)
 compare("Avro", function(row) return avro:decode(row, 1) end, avro_rows, texts, 0.7)
 compare("Protobuf", function(row) return protobuf:decode(row, 1) end, protobuf_rows,
   map(protobuf_rows, function(row) return protobuf:json(row) end), 0.7)
-compare('format = "json"', json.new(cjson), texts, texts, 1.5)
+compare('format = "json"', json.new(), texts, texts, 1.5)
 
 -- The decoder remembers how such numbers were written.
 local unusual = map(texts, function(row)
   return (row:gsub('"account":', '"account":12345678'):gsub('"balance":"(.-)"', '"balance":%10'))
 end)
-compare('format = "json", with 19 digits and 1.50', json.new(cjson), unusual, unusual, 1.5)
-compare("store:kv, with the same numbers", json.new(cjson, true), unusual, unusual)
+compare('format = "json", with 19 digits and 1.50', json.new(), unusual, unusual, 1.5)

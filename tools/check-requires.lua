@@ -16,10 +16,7 @@ local PLACED = {
   ["sediment.offsets"] = "api", ["sediment.csv"] = "base", ["sediment.core"] = "base",
 }
 -- These require what their callers name.
-local LOADERS = {
-  ["sediment.base.lazy"] = true, ["sediment.base.optional_module"] = true,
-  ["sediment.job.script_file"] = true,
-}
+local LOADERS = { ["sediment.base.lazy"] = true, ["sediment.job.script_file"] = true }
 
 local violations = 0
 

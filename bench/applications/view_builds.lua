@@ -4,7 +4,7 @@
 local sediment = require "sediment"
 local sqlite = require "sqlite_module"
 
-local decode = require("sediment.table.values.json").new_sorted()
+local decode = require("sediment.format.json").new_sorted()
 
 local ORDER = '{"customer":"c%d","shop":"s%d","item":"i%d","cents":%d}'
 local INTO = "CREATE TABLE r (k TEXT PRIMARY KEY, v) WITHOUT ROWID; INSERT INTO r "

@@ -6,33 +6,9 @@
 #include "base/bytes.h"
 #include "format/snapshot.h"
 #include "lua/local.h"
+#include "lua/table/array_marks.h"
 
 enum { VALUE_MAX = 1 << 28 };              /* bytes of one value: a table that leads to itself by many ways would have no end */
-
-/* ---- the constants of OpenResty's cjson ---- */
-
-static const char *const CJSON_NAMES[] = {
-  [SDM_SAVED_EMPTY_ARRAY] = "empty_array", [SDM_SAVED_ARRAY_MT] = "array_mt", [SDM_SAVED_EMPTY_ARRAY_MT] = "empty_array_mt",
-};
-
-/* Pushes the constant, or nil if there is no such cjson. Its addresses differ between processes. */
-static void push_cjson_constant(lua_State *L, sdm_saved_type type) {
-  luaL_checkstack(L, 3, "a JSON value");
-  lua_getglobal(L, "require");
-  lua_pushliteral(L, "cjson");
-  int status = lua_pcall(L, 1, 1, 0);
-  if (status == LUA_ERRMEM) lua_error(L);
-  if (status == 0 && lua_istable(L, -1)) lua_getfield(L, -1, CJSON_NAMES[type]);
-  else lua_pushnil(L);
-  lua_remove(L, -2);
-}
-
-static bool is_cjson_constant(lua_State *L, int index, sdm_saved_type type) {
-  push_cjson_constant(L, type);
-  bool same = lua_rawequal(L, index, -1);
-  lua_pop(L, 1);
-  return same;
-}
 
 /* ---- saving ---- */
 
@@ -90,12 +66,10 @@ static int encode_others(lua_State *L, int table, sdm_buf *out, int depth, int64
 int sdml_encode_table_type(lua_State *L, int index, sdm_buf *out) {
   if (!lua_getmetatable(L, index)) return sdm_saved_put(out, SDM_SAVED_TABLE);
   int meta = lua_gettop(L);
-  lua_pushliteral(L, "marks_array"); /* see serde/json/marks.lua */
-  lua_rawget(L, -2);
-  bool is_plain = lua_toboolean(L, -1); /* The search for a missing cjson is slow. */
-  bool array = !is_plain && is_cjson_constant(L, meta, SDM_SAVED_ARRAY_MT);
-  bool known = is_plain || array || is_cjson_constant(L, meta, SDM_SAVED_EMPTY_ARRAY_MT);
-  lua_pop(L, 2);
+  bool is_plain = sdml_is_array_meta(L, meta);
+  bool array = !is_plain && sdml_is_cjson_constant(L, meta, SDM_SAVED_ARRAY_MT);
+  bool known = is_plain || array || sdml_is_cjson_constant(L, meta, SDM_SAVED_EMPTY_ARRAY_MT);
+  lua_pop(L, 1);
   if (is_plain) return sdm_saved_put(out, SDM_SAVED_TABLE);
   return known ? sdm_saved_put(out, array ? SDM_SAVED_ARRAY_MT : SDM_SAVED_EMPTY_ARRAY_MT) : refuse_value("a table with a metatable");
 }
@@ -122,7 +96,7 @@ int sdml_encode_scalar(lua_State *L, int index, sdm_buf *out) {
     case LUA_TSTRING: return encode_string(L, index, out);
     case LUA_TLIGHTUSERDATA:
       if (!lua_touserdata(L, index)) return sdm_saved_put(out, SDM_SAVED_NULL);
-      return is_cjson_constant(L, index, SDM_SAVED_EMPTY_ARRAY) ? sdm_saved_put(out, SDM_SAVED_EMPTY_ARRAY) : refuse_value("a userdata");
+      return sdml_is_cjson_constant(L, index, SDM_SAVED_EMPTY_ARRAY) ? sdm_saved_put(out, SDM_SAVED_EMPTY_ARRAY) : refuse_value("a userdata");
     default:
       snprintf(what, sizeof what, "a %s", lua_typename(L, lua_type(L, index)));
       return refuse_value(what);
@@ -158,16 +132,14 @@ static const uint8_t *push_string(lua_State *L, const uint8_t *p, const uint8_t 
 
 void sdml_restore_table_type(lua_State *L, sdm_saved_type type) {
   if (type == SDM_SAVED_TABLE) return;
-  push_cjson_constant(L, type);
-  if (lua_istable(L, -1)) lua_setmetatable(L, -2);
-  else lua_pop(L, 1);
+  if (!sdml_push_cjson_constant(L, type)) sdml_push_array_meta(L);
+  lua_setmetatable(L, -2);
 }
 
 static void push_empty_array(lua_State *L) {
-  push_cjson_constant(L, SDM_SAVED_EMPTY_ARRAY);
-  if (!lua_isnil(L, -1)) return;
-  lua_pop(L, 1);
+  if (sdml_push_cjson_constant(L, SDM_SAVED_EMPTY_ARRAY)) return;
   lua_newtable(L);
+  sdml_restore_table_type(L, SDM_SAVED_ARRAY_MT);
 }
 
 static const uint8_t *push_table(lua_State *L, const uint8_t *p, const uint8_t *end) {

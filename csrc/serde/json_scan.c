@@ -5,8 +5,6 @@
 
 #include "base/text.h"
 
-enum { DEPTH_MAX = 150 };
-
 static const char ESCAPED[] = "\"\\/bfnrt", MEANT[] = "\"\\/\b\f\n\r\t";
 
 static int hex_value(char c) {
@@ -63,7 +61,7 @@ static const char *skip_word(sdm_json_scanner *s, const char *p) {
 
 static const char *skip_value(sdm_json_scanner *s, const char *p, int depth) {
   if (*p != '{' && *p != '[') return *p == '"' ? skip_string(s, p) : skip_word(s, p);
-  if (depth == DEPTH_MAX) return fail(s, p, "at most 150 levels of nesting");
+  if (depth == SDM_JSON_DEPTH_MAX) return fail(s, p, SDM_JSON_DEPTH_RULE);
   char closing = *p == '{' ? '}' : ']';
   p = sdm_json_skip_space(p + 1);
   if (*p == closing) return p + 1;

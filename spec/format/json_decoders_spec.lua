@@ -1,8 +1,7 @@
 -- The format json decodes most texts in C. An empty schema selects the general decoder instead.
 local Random = require "lifecycle.random"
-local cjson = require "cjson"
 local core = require "sediment.core"
-local json = require "sediment.table.values.json"
+local json = require "sediment.format.json"
 local value_of = require "sediment.format.lua_value"
 
 local ATOMS = { '"\1"', '"\255"', "1\0", '" ["' }
@@ -36,7 +35,7 @@ local function shown(value)
 end
 
 describe("the format json", function()
-  local _, encode = json.new(cjson, true)
+  local _, encode = json.new()
 
   -- The value, and what a kv would write for it.
   local function outcome(text, schema)

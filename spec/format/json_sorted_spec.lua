@@ -1,10 +1,10 @@
 -- The JSON encoder of views, whose text depends only on the value.
 local Random = require "lifecycle.random"
 local cjson = require "cjson"
-local json = require "sediment.table.values.json"
+local json = require "sediment.format.json"
 
 describe("the sorted JSON encoder", function()
-  local decode, encode = json.new_sorted(cjson)
+  local decode, encode = json.new_sorted()
 
   it("sorts the members of objects at any depth, and leaves arrays in order", function()
     assert.equal('{"":0,"a":[3,{"x":1,"y":{}},2],"ab":{"m":"},","n":true},"b":null}', encode {
@@ -21,7 +21,7 @@ describe("the sorted JSON encoder", function()
       local order, object = {}, {}
       for i = 1, #members do table.insert(order, random:int(1, i), i) end
       for _, i in ipairs(order) do object[("k%03d"):format(i)] = ("v"):rep(i * 3) end
-      assert.equal(expected, select(2, json.new_sorted(cjson))(object))
+      assert.equal(expected, select(2, json.new_sorted())(object))
     end
     assert.equal(expected, encode(decode(expected)))
   end)

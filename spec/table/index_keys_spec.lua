@@ -53,11 +53,6 @@ describe("an index key", function()
     assert.same({}, lines)
   end)
 
-  it("that is rounded finds every id that rounds to it", function()
-    local state = open { a = ID, b = NEXT_ID }
-    assert.equal("a b", found(state, state:get("a").of))
-  end)
-
   it("can be in an array with holes, and is none if it is a null pointer", function()
     local has_ffi, ffi = pcall(require, "ffi")
     local null = has_ffi and ffi.cast("void *", 0) or false
@@ -112,7 +107,8 @@ describe("an index key", function()
   end)
 
   it("that is a table equals only itself", function()
-    local state = open { a = '["PT","Porto"]' }
+    local state = open({ a = '["PT","Porto"]' },
+      { format = "json", decode = function(row) return row end })
     assert.same({ "a", {} }, { found(state, state:get("a").of), lines })
     assert.equal("", found(state, { "PT", "Porto" }))
   end)

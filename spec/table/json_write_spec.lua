@@ -1,35 +1,22 @@
 -- The text and the errors of the encoder of format = "json".
 local cjson = require "cjson"
 local core = require "sediment.core"
-local json = require "sediment.table.values.json"
+local json = require "sediment.format.json"
 
 describe("the JSON encoder", function()
-  local _, encode = json.new(cjson)
-  local _, strict = json.new(cjson, true)
+  local _, encode = json.new()
 
-  local function rejects(with, value, problem)
-    assert.error_matches(function() with(value) end, problem, 1, true)
+  local function rejects(value, problem)
+    assert.error_matches(function() encode(value) end, problem, 1, true)
   end
 
-  it("escapes each byte as lua-cjson does, and a slash unless it is strict", function()
-    for byte = 0, 255 do
+  it("escapes each byte as lua-cjson does, except for a slash", function()
+    for byte = 0, 127 do
       local text = "a" .. string.char(byte)
-      assert.equal(cjson.encode { [text] = text }, encode { [text] = text })
+      assert.equal(cjson.encode { [text] = text }:gsub("\\/", "/"), encode { [text] = text })
     end
-    assert.equal('"a/\\\\/"', strict "a/\\/")
-    rejects(strict, { "\255" }, "not UTF-8")
-  end)
-
-  it("honors encode_escape_forward_slash(false) of OpenResty's lua-cjson", function()
-    -- That setting changes every instance of the module.
-    local function new()
-      local instance = cjson.new()
-      local escaping = instance.encode
-      function instance.encode(value) return (escaping(value):gsub("\\/", "/")) end
-      return instance
-    end
-    local _, plain = json.new { new = new }
-    assert.equal('{"a/b":"c/d"}', plain { ["a/b"] = "c/d" })
+    assert.equal('"a/\\\\/"', encode "a/\\/")
+    rejects({ "\255" }, "not UTF-8")
   end)
 
   it("writes values of any size", function()
@@ -64,28 +51,33 @@ describe("the JSON encoder", function()
     local value = {}
     for _ = 2, 1000 do value = { a = value } end
     assert.equal(('{"a":'):rep(999) .. "{}" .. ("}"):rep(999), encode(value))
-    rejects(encode, { value }, "excessive nesting (1001)")
+    rejects({ value }, "at most 1000 levels of nesting")
+    value[1], value.a = value, nil
+    rejects(value, "contains itself")
   end)
 
   it("rejects what JSON cannot express", function()
-    rejects(encode, { print }, "Cannot serialise function")
-    rejects(encode, { 0 / 0 }, "Cannot serialise number")
-    rejects(encode, { [true] = 1 }, "table key must be a number or string")
-    rejects(encode, { [11] = 1 }, "excessively sparse array")
-    assert.equal("[null,1]", encode { [2] = 1 })
-    rejects(strict, { [2] = 1 }, "the array has holes")
-    rejects(strict, { 1, n = 1 }, "also has the member n,")
+    rejects({ print }, "Cannot serialise function")
+    rejects({ 0 / 0 }, "Cannot serialise number")
+    rejects({ [true] = 1 }, "table key must be a number or string")
+    rejects({ [11] = 1 }, "the array has holes")
+    rejects({ [2] = 1 }, "the array has holes")
+    for last = 3, 20 do rejects({ [last] = 1, [1] = 1 }, "the array has holes") end
+    rejects(setmetatable({}, { __len = function() return 2 end }), "has __len")
+    rejects({ 1, n = 1 }, "also has the member n,")
   end)
 
-  it("follows the metatables of OpenResty's lua-cjson", function()
-    local resty = cjson.new()
-    resty.array_mt, resty.empty_array_mt = {}, {}
-    local _, with_marks = json.new { new = function() return resty end }
-    local proxy = { __len = function() return 2 end, __index = function(_, i) return i * 10 end }
-    assert.equal("[[1],[],[10,20]]", with_marks {
-      setmetatable({ 1, n = 1 }, resty.array_mt),
-      setmetatable({}, resty.empty_array_mt),
-      setmetatable({}, proxy),
-    })
-  end)
+  for _, name in ipairs { "cjson", "cjson.safe" } do
+    it("accepts the empty arrays of OpenResty's " .. name, function()
+      local before = package.loaded[name]
+      finally(function() package.loaded[name] = before end)
+      local light_userdata = debug.upvalueid(rejects, 1)
+      local resty = { array_mt = {}, empty_array_mt = {}, empty_array = light_userdata }
+      package.loaded[name] = resty
+      assert.equal("[[],[],[],{}]", encode {
+        setmetatable({}, resty.array_mt), setmetatable({}, resty.empty_array_mt), resty.empty_array,
+        setmetatable({}, {}),
+      })
+    end)
+  end
 end)

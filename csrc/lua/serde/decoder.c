@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "lua/local.h"
+#include "serde/json_scan.h"
 #include "serde/output.h"
 #include "serde/spelling.h"
 
@@ -28,7 +29,7 @@ static void *allocate(sdm_output *o, size_t size) {
   return memory;
 }
 
-static void push_null(sdm_output *o) { lua_pushlightuserdata(o->context, NULL); } /* cjson.null */
+static void push_null(sdm_output *o) { lua_pushlightuserdata(o->context, NULL); }
 
 static void push_boolean(sdm_output *o, bool value) { lua_pushboolean(o->context, value); }
 
@@ -132,7 +133,7 @@ static bool decode(sdm_output *o, const sdm_type *type, const char *p, size_t si
   if (is_protobuf) return sdm_protobuf_decode(o, type, bytes, size, is_full);
   if (type->kind != SDM_KIND_JSON) return sdm_avro_decode(o, type, bytes, size);
   return sdm_output_json(o, p, size) ||
-         sdm_output_fail(o, "it is not one JSON value in UTF-8 with at most 150 levels of nesting");
+         sdm_output_fail(o, "it is not one JSON value in UTF-8 with " SDM_JSON_DEPTH_RULE);
 }
 
 /* run(bytes, position, type, mode) -> value, the list of note_place or nil

@@ -3,10 +3,8 @@ local core = require "sediment.core"
 local long_decimals = require "sediment.serde.json.long_decimals"
 local marks = require "sediment.serde.json.marks"
 local reject = require("sediment.changelog.text").reject
-local serde = require "sediment.serde"
 
-local JSON = assert(serde.compile { type = "JSON", text = "{}" })
-local NULL, ARRAY = JSON:decode "null", getmetatable(JSON:decode "[]") -- as in the other formats
+local NULL, ARRAY = core.null, marks.array_meta
 local WORDS = { ["true"] = true, ["false"] = false, null = NULL }
 local NOT_FINITE = { NaN = 0 / 0, Infinity = math.huge, ["-Infinity"] = -math.huge }
 local NONE = {}
@@ -80,7 +78,7 @@ local function convert(text, schema)
   if digits then marks.set_digits(result, digits) end
   if has_spellings then long_decimals.note(result) end
   if first ~= "[" then return result end
-  if ARRAY == marks.array_meta then marks.uses_array_meta = true end
+  marks.uses_array_meta = true
   return setmetatable(result, ARRAY)
 end
 
@@ -100,7 +98,7 @@ return function(text, schema)
   if core.json_scan(text, 1) ~= #text + 1 then text = trimmed(text) end
   if not schema then -- The tables' decoder differs only in what it defers or rejects.
     local value, deferred = core.json_read(text, NULL, ARRAY, marks.arrays, marks.spellings, true)
-    if ARRAY == marks.array_meta and text:find("[", 1, true) then marks.uses_array_meta = true end
+    if text:find("[", 1, true) then marks.uses_array_meta = true end
     if not deferred then return value end
   end
   return (convert(text, schema or NONE))

@@ -44,6 +44,9 @@ end
 ---@param saved? table from `collect`
 ---@param tables table[]
 function saved_marks.restore(saved, tables)
+  for _, t in ipairs(tables) do -- One that was saved with a mark of lua-cjson may now have ours.
+    if getmetatable(t) == marks.array_meta then marks.uses_array_meta = true end
+  end
   if not saved then return end
   for id, pair in pairs(saved) do
     if type(id) == "number" then

@@ -3,7 +3,6 @@ local avro = require "sediment.serde.avro"
 local avro_connect = require "sediment.serde.avro_connect"
 local long_decimals = require "sediment.serde.json.long_decimals"
 local marks = require "sediment.serde.json.marks"
-local optional_module = require "sediment.base.optional_module"
 local program = require "sediment.serde.program"
 local protobuf = require "sediment.serde.protobuf"
 
@@ -106,13 +105,6 @@ local function with_references(root)
   return list
 end
 
---- Only OpenResty's lua-cjson has a mark of its own for arrays.
----@return table
-local function array_meta()
-  local cjson = optional_module "cjson"
-  return type(cjson) == "table" and cjson.array_mt or marks.array_meta
-end
-
 ---@param schema sediment.serde.schema
 ---@param kind string
 ---@return sediment.serde.codec
@@ -126,7 +118,7 @@ local function compile(schema, kind)
   elseif kind == "PROTOBUF" then
     roots[1] = protobuf.compile(with_references(schema))
   end
-  codec.run = program.load(roots, array_meta())
+  codec.run = program.load(roots, marks.array_meta)
   return setmetatable(codec, Codec)
 end
 

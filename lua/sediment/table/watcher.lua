@@ -2,6 +2,8 @@
 --
 --   new_cursor(self, prefix)   its changes from now on (shared/changes/cursor.lua)
 --   refresh(self)              applies new records
+local lazy = require "sediment.base.lazy"
+
 local Poller = require "sediment.scheduler.poller"
 local backend = require "sediment.table.backend"
 local check = require "sediment.base.check"
@@ -9,6 +11,7 @@ local core = require "sediment.core"
 local failures = require "sediment.table.update.failures"
 local idle_poller = require "sediment.table.update.idle_poller"
 local kv_topic = require "sediment.table.kv.current_topic"
+local own_values = lazy.require "sediment.table.memory.own_values"
 
 ---@class sediment.watcher
 ---@field package tbl table
@@ -48,16 +51,20 @@ local function pace(tbl, steps)
   if tbl.pace then tbl.pace(0) end
 end
 
+-- The cursor of a shared table has bytes, and that of an in-memory table has the table's own value.
+local function value_of(tbl, value, key, p, offset)
+  if not (value and tbl.decode) then return value end
+  if tbl.map then return (tbl.decode(value, key, p, offset)) end
+  return tbl.has_own_values and own_values.copy(value) or value
+end
+
 -- Returns a change that the table already has, or nil.
 local function next_change(self)
   local tbl, rounds, repairs, steps = self.tbl, ROUNDS, 0, 0
   while rounds > 0 and repairs <= REPAIRS do
     if is_closed(self) then check_open(self) end
     local status, key, value, offset, p = self.cursor:next()
-    if key then
-      if value and tbl.map and tbl.decode then value = tbl.decode(value, key, p, offset) end
-      return key, value, offset, p
-    end
+    if key then return key, value_of(tbl, value, key, p, offset), offset, p end
     steps = steps + 1
     if status == "resync" then
       failures.fail("resync", RESYNC:format(tbl.name))

@@ -14,9 +14,7 @@ local long_decimals = {}
 local EXACT_DIGITS, DOUBLE_DIGITS, SHORT_DIGITS = 15, 17, 13
 local NONE = {}
 
---- By decoded table and number.
----@type table<table, table<number, sediment.long_decimal>>
-local decimals = setmetatable({}, { __mode = "k" })
+local decimals = marks.decimals
 
 local function digits_of(text)
   return text:match("^[^eE]*"):gsub("%D", ""):match "[1-9].*[1-9]" or ""

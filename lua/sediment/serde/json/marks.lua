@@ -1,12 +1,14 @@
 -- What plain Lua values cannot say about the JSON that they were decoded from. Every decoder notes
 -- it here, so that a table with format = "json" writes such a value back unchanged.
+local core = require "sediment.core"
+
 local function weak() return setmetatable({}, { __mode = "k" }) end
 
 local marks = {
   ---@type table<table, true>
   arrays = weak(),
   --- Marks an array too, for a decoder that cannot fill `arrays`.
-  array_meta = { marks_array = true },
+  array_meta = core.array_meta,
   --- Whether a program may hold such an array. Otherwise a checkpoint need not search for one.
   uses_array_meta = false,
   ---@type table<table, table<any, string>> by table and key, the integers that were read as strings
@@ -15,6 +17,8 @@ local marks = {
   quoted = weak(),
   ---@type table<table, table<any, sediment.json.spelling>> the numbers that Lua spells differently
   spellings = weak(),
+  ---@type table<table, table<number, sediment.long_decimal>> by table and number
+  decimals = weak(),
 }
 
 --- Notes which strings of a table stand for integers.

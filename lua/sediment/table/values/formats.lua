@@ -31,9 +31,6 @@ function formats.problem(given)
   local has_prefix = (given.prefix or "") ~= ""
   local stores_encoded_keys = keys and not format.is_described(keys)
   if has_prefix and stores_encoded_keys then return keyed.NO_PREFIX end
-  if named(given.format) == "json" and given.decode then
-    return "format cannot be combined with decode: format chooses the decoder"
-  end
 end
 
 --- The word that a snapshot's schema starts with. It says what the saved keys and values are.

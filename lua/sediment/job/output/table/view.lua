@@ -80,12 +80,13 @@ function View:own(key)
 end
 
 ---@param key string
----@param is_get? boolean two gets in one call return the same value, as outside a job
+---@param is_get? boolean two gets in one call return the same result of `decode`, as outside a job
 ---@return any
 function View:get(key, is_get)
   local own, tbl = self:own(key), self.tbl
   if own then return (access.own_value(tbl, key, own.text, own.deadline)) end
-  local is_cached = tbl.decode and (tbl.evict or not tbl.cached_decode)
+  local may_share = tbl.decode and not tbl.has_own_values
+  local is_cached = may_share and (tbl.evict or not tbl.cached_decode)
   if is_cached and self.outbox.borrowed:grant(tbl, key, not self.target.has_output, is_get) then
     return (tbl:get(key))
   end
@@ -181,9 +182,10 @@ local function count_at(self, name, place)
     - select(2, table_index.at(self.hidden, name, place))
 end
 
--- An iteration of a shared table decodes each value for its caller, but one in memory does not.
+-- Only an iteration of an in-memory table with `decode` returns values that others have too.
 local function value_of(self, key, stored)
-  local is_private = stored ~= nil and (self.tbl.map or type(stored) ~= "table")
+  local is_copied = self.tbl.map or self.tbl.has_own_values
+  local is_private = stored ~= nil and (is_copied or type(stored) ~= "table")
   if is_private and not self:own(key) then return stored end
   return self:get(key)
 end

@@ -33,7 +33,7 @@ function table_index.look(indexes, key, value)
   for _, index in pairs(indexes) do
     local place = nil
     if value ~= nil then place = index.of(value, key) end
-    index.coming = index_keys.stored(index, place, value)
+    index.coming = index_keys.stored(index, place)
   end
 end
 

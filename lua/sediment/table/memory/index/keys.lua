@@ -1,15 +1,13 @@
 -- The *places* of a key in an index: the index keys under which a lookup finds it.
 --
--- Every index key is a place. An array adds its items, and an integer from 2^53 on adds its digits:
--- the original ones, if Lua has rounded a JSON integer.
-local marks = require "sediment.serde.json.marks"
-local rounding = require "sediment.table.values.rounding"
+-- Every index key is a place. An array adds its items, and an integer from 2^53 on adds its digits.
+local rounding = require "sediment.format.json.rounding"
 local usage = require "sediment.base.usage"
 
 local index_keys = {}
 
 local Several = {} -- the metatable of a set of places
-local EXACT, NONE = 2 ^ 53, {}
+local EXACT = 2 ^ 53
 local ROUNDED = "index '%s' was given a number that may be a rounded integer, so it can confuse "
   .. "nearby ids; use the id's digits as a string"
 local TEXT_ID = "index '%s' has the number %s, but the call has passed it as text; convert the "
@@ -20,58 +18,30 @@ local function is_large(key)
   return key >= EXACT or key <= -EXACT
 end
 
---- Collects the digits of a value's rounded integers; false if several have one number.
----@param t table
----@param found table<number, string|false>
----@param seen table<table, true>
----@return table<number, string|false> found
-local function find_ids(t, found, seen)
-  seen[t] = true
-  for _, spelling in next, marks.spellings[t] or NONE do
-    local number, text = spelling.value, spelling.text
-    if is_large(number) and text:find "^%-?%d+$" then
-      local is_unique = found[number] == nil or found[number] == text
-      found[number] = is_unique and text
-    end
-  end
-  for _, item in next, t do
-    if type(item) == "table" and not seen[item] then find_ids(item, found, seen) end
-  end
-  return found
-end
-
--- Returns the ids of the value, once they were needed.
-local function add(places, index, key, value, ids)
+local function add(places, index, key)
   places[key] = true
-  if not is_large(key) then return ids end
+  if not is_large(key) then return end
   if not rounding.is_coarse(key) then
     places[("%d"):format(key)] = true
-    return ids
-  end
-  if not ids then ids = type(value) == "table" and find_ids(value, {}, {}) or NONE end
-  if ids[key] then
-    places[ids[key]] = true
-  elseif ids[key] == false or rounding.may_be_id(key) then
+  elseif rounding.may_be_id(key) then
     index.warn(ROUNDED:format(index.name))
   end
-  return ids
 end
 
---- The place, or the set of places, of what an index function has returned for `value`.
+--- The place, or the set of places, of what an index function has returned.
 ---@param index sediment.table.index
 ---@param key any
----@param value any
 ---@return any
-function index_keys.stored(index, key, value)
+function index_keys.stored(index, key)
   if key == nil then return nil end -- So is LuaJIT's null pointer.
   if key ~= key then error("index '" .. index.name .. "': index key must not be NaN", 0) end
   if type(key) ~= "table" and not is_large(key) then return key end
   local places = setmetatable({}, Several)
-  local ids = add(places, index, key, value)
+  add(places, index, key)
   if type(key) ~= "table" then return places end
   for i, item in next, key do -- An array may have holes.
     local is_item = type(i) == "number" and item ~= nil and item == item
-    if is_item then ids = add(places, index, item, value, ids) end
+    if is_item then add(places, index, item) end
   end
   return places
 end

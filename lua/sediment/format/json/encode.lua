@@ -4,8 +4,8 @@
 local core = require "sediment.core"
 local long_decimals = require "sediment.serde.json.long_decimals"
 local marks = require "sediment.serde.json.marks"
-local rounding = require "sediment.table.values.rounding"
-local small_integers = require "sediment.table.values.small_integers"
+local rounding = require "sediment.format.json.rounding"
+local small_integers = require "sediment.format.json.small_integers"
 
 local EXACT_DIGITS = 15
 local ROUNDED = "cannot write %s exactly: it may be a rounded integer from a JSON value; leave " ..
@@ -16,8 +16,6 @@ local MIXED = "the array also has the member %s, so its items would read back un
   "move them to a table of their own"
 local DECIMAL = "a number equals a decimal of its object or array that has more digits than a " ..
   "Lua number, so its last digits may have changed; store such decimals as strings"
-local BINARY = "a string in a JSON value is not UTF-8, so other JSON parsers reject or change " ..
-  "it; encode binary data as Base64, and do not truncate text inside a character"
 
 local math_type = rawget(math, "type")
 local digits, quoted, spellings = marks.digits, marks.quoted, marks.spellings
@@ -34,11 +32,7 @@ local function cached(e, find, t)
   return cache[t]
 end
 
--- Rejects what JSON cannot hold, except for lua-cjson's own constants, such as empty_array.
-local function encode_other(e, value)
-  if value == nil then return "null" end -- a hole in an array
-  local text = e.settings.cjson and e.settings.cjson.encode(value)
-  if text then return text end
+local function reject(value)
   local problem = type(value) == "number" and "must not be NaN or Inf" or "type not supported"
   error(("Cannot serialise %s: %s"):format(type(value), problem), 0)
 end
@@ -104,14 +98,9 @@ local function fine_text(e, number, parent, key, spelling)
   if is_integral and e.settings.keeps_floats then return typed_text(number, spelling) end
   if spelling then return spelling end
   -- An integer, or an equal member of an object, is more likely new than moved.
-  local may_have_moved = e.settings.is_strict and not is_integral and type(key) == "number"
+  local may_have_moved = not is_integral and type(key) == "number"
   if not (may_have_moved and spellings[parent]) then return number_text(number) end
   return cached(e, moved_numbers, parent)[number] or number_text(number)
-end
-
-local function may_be_rounded(settings, number)
-  if settings.is_strict then return rounding.may_be_id(number) end
-  return settings.rounded[rounding.magnitude(number)]
 end
 
 local function coarse_text(e, number, parent, spelling)
@@ -119,8 +108,8 @@ local function coarse_text(e, number, parent, spelling)
   if spellings[parent] then known = cached(e, coarse_numbers, parent)[number] end
   if type(known) == "string" then return known end
   if known and spelling then return spelling end
-  if math.abs(number) == math.huge then return encode_other(e, number) end
-  if known ~= nil or may_be_rounded(e.settings, number) then
+  if math.abs(number) == math.huge then reject(number) end
+  if known ~= nil or rounding.may_be_id(number) then
     error(ROUNDED:format(("%.0f"):format(number)), 0)
   end
   return number_text(number)
@@ -132,10 +121,10 @@ end
 ---@param key any
 ---@return string
 local function encode_number(e, number, parent, key)
-  if number ~= number then return encode_other(e, number) end
+  if number ~= number then reject(number) end
   local own = own_spelling(number, parent, key)
   local spelling, is_guess = long_decimals.spelling(parent, key, number, own)
-  if is_guess then e.settings.warn(DECIMAL) end
+  if is_guess and e.settings.warn then e.settings.warn(DECIMAL) end
   if is_coarse(number) then return coarse_text(e, number, parent, own) end
   return fine_text(e, number, parent, key, spelling)
 end
@@ -186,32 +175,20 @@ end
 ---@return string? text nil for an ordinary string
 local function spell(e, value, parent, key)
   if type(value) == "number" then return encode_number(e, value, parent, key) end
-  if type(value) ~= "string" then return encode_other(e, value) end
+  if type(value) ~= "string" then reject(value) end
   return is_integer(e, value, parent, key) and value or nil
 end
 
 ---@param settings sediment.json.settings
 ---@return fun(value: any): string
 return function(settings)
-  local cjson = settings.cjson
-  local rules = {
-    array_mt = cjson and cjson.array_mt,
-    empty_array_mt = cjson and cjson.empty_array_mt,
-    array_meta = marks.array_meta,
-    -- Escaped URLs are hard to read in a dump. OpenResty's encode_escape_forward_slash changes
-    -- every instance of its module.
-    keeps_slashes = settings.is_strict or cjson and cjson.encode "/" == '"/"',
-  }
+  local rules = {}
   function rules.spell(e, value, parent, key)
     e.settings = settings
     return spell(e, value, parent, key)
   end
   function rules.name(object, name) return converted_name(settings, object, name) end
   function rules.mixed(_, name) return MIXED:format(tostring(name)) end
-  function rules.on_binary()
-    if settings.is_strict then error(BINARY, 0) end
-    settings.warn(BINARY)
-  end
 
   local write = core.json_writer(settings, rules, marks.arrays, spellings, digits)
   if math_type then return write end

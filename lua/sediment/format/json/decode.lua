@@ -3,8 +3,8 @@
 local core = require "sediment.core"
 local long_decimals = require "sediment.serde.json.long_decimals"
 local marks = require "sediment.serde.json.marks"
-local rounding = require "sediment.table.values.rounding"
-local small_integers = require "sediment.table.values.small_integers"
+local rounding = require "sediment.format.json.rounding"
+local small_integers = require "sediment.format.json.small_integers"
 
 local EXACT, INTEGER_BYTES_MAX = 2 ^ 53, 40
 
@@ -22,20 +22,11 @@ local function narrowed(number)
 end
 
 ---@param token string
----@return number value
----@return boolean is_standard false for extensions of lua-cjson, such as 0x10
+---@return number? value nil unless the token is standard JSON
 local function number_of(token)
-  if #token <= INTEGER_BYTES_MAX and token:find "^%-?[1-9]%d*$" then
-    return tonumber(token) --[[@as number]], true
-  end
-  local float = core.read_float(token) or error("invalid number " .. token)
-  local whole, point, fraction, rest = token:match "^(%-?%d+)(%.?)(%d*)(.*)$"
-  if not whole or rest:find "^[^eE]" then return float, false end
-
-  local is_standard = not whole:find "^%-?0%d" and (point == "") == (fraction == "")
-  local integer = math_type and whole == token and tonumber(token)
-  if integer and math_type(integer) == "integer" then return integer, is_standard end
-  return narrowed(float), is_standard
+  if #token <= INTEGER_BYTES_MAX and token:find "^%-?[1-9]%d*$" then return tonumber(token) end
+  if core.json_scan(token, 1) ~= #token + 1 then return nil end
+  return narrowed(core.read_float(token))
 end
 
 local function note(notes, parent, key, what)
@@ -49,18 +40,14 @@ end
 ---@param key any
 ---@return number|string
 local function convert(settings, token, parent, key)
-  local value, is_standard = number_of(token)
-  if settings.is_strict and not is_standard then error("invalid number " .. token) end
+  local value = number_of(token) or error("invalid number " .. token)
   if settings.keeps_floats and token:find "[.eE]" then value = tonumber(token) or value end
   local is_coarse = rounding.is_coarse(value)
   if is_coarse and token:find "^%-?%d+$" then
-    if settings.is_strict then
-      note(digits, parent, key, token)
-      return token
-    end
-    if ("%.0f"):format(value) ~= token then settings.rounded[rounding.magnitude(value)] = true end
+    note(digits, parent, key, token)
+    return token
   end
-  if is_standard and (is_coarse or rounding.text(value) ~= token) then
+  if is_coarse or rounding.text(value) ~= token then
     note(spellings, parent, key, { value = value, text = token })
   end
   return value
@@ -104,15 +91,14 @@ end
 ---@param guard sediment.json.guard
 ---@return fun(text: string, key?: string, partition?: integer, offset?: integer): any
 return function(settings, guard)
-  local read, cjson, keeps_floats = core.json_read, settings.cjson, settings.keeps_floats
-  local null, drops = cjson and cjson.decode "null" or core.null, settings.drops_nulls
-  local array_meta = cjson and getmetatable(cjson.decode "[]")
+  local read, null = core.json_read, core.null
+  local keeps_floats, drops = settings.keeps_floats, settings.drops_nulls
   local complete = guard(function(value, _, deferred) return finish(settings, value, deferred) end)
 
   return function(text, key, partition, offset)
     local count = not math_type and small_integers.value(text) -- Only LuaJIT gains by that.
     if count then return count end
-    local value, deferred = read(text, null, array_meta, arrays, spellings, keeps_floats, drops)
+    local value, deferred = read(text, null, nil, arrays, spellings, keeps_floats, drops)
     if not deferred then return value end
     return complete(value, key, partition, offset, deferred)
   end
