@@ -53,6 +53,7 @@ for name in tiered windows queue expiries holds reminders edited views modules a
 done
 generate "gap-$version" write_crash_gap closed
 generate "bookkeeping-$version" write_amounts closed
+[ "$version" -ne 5 ] || generate "lenient-$version" write_lenient closed
 [ "$version" -le 5 ] || generate "statuses-$version" write_view_statuses closed
 [ "$version" -le 5 ] || generate "standby-$version" write_standby closed
 [ "$version" -le 5 ] || generate "origins-$version" write_origins closed

@@ -43,6 +43,11 @@ describe("docs/limits.md", function()
     ["Snapshot schema"] = function(n)
       return store:table("t", { snapshot = true, schema = x(n) }):snapshot()
     end,
+    ["JSON nesting"] = function(n)
+      local value = true
+      for _ = 1, n do value = { value } end
+      return store:kv("json", { format = "json" }):put("k", value)
+    end,
     ["Table nesting in a snapshot"] = function(n)
       local value = true
       for _ = 1, n do value = { value } end

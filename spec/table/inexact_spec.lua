@@ -81,31 +81,26 @@ for _, kind in ipairs { "kv", "table" } do
       assert(texts:put("id", "[15000000000000000001,3000000000000000000000001," .. LONG .. "]"))
       local held = other:update() and other:get "id"
       local own = assert(store[kind](store, store:kv("u").name, { format = "json" }))
-      assert(own:put("k", { kind == "table" and 1.5e19 or 3e24, held[3] }))
+      assert(own:put("k", { 3e24, held[3] }))
       assert.same({}, lines)
       assert.error_matches(function() other:put("k", { 1.5e19 }) end, "exactly")
     end)
 
-    local function assert_reported(pattern, handle, value)
-      if kind == "kv" then
-        assert.error_matches(function() handle:put("k", value) end, "#2 to 'put'.*" .. pattern)
-        return assert.is_nil(texts:get "k")
-      end
-      assert(handle:put("k", value) and handle:put("k", value))
-      assert_warning(pattern)
+    local function assert_rejected(pattern, handle, value)
+      assert.error_matches(function() handle:put("k", value) end, "#2 to 'put'.*" .. pattern)
+      assert.is_nil(texts:get "k")
     end
 
-    it("is reported if its JSON is not UTF-8", function()
+    it("is rejected if its JSON is not UTF-8", function()
       assert(state:put("valid", { ["Zoë"] = "\0€" }))
-      assert_reported("UTF%-8", state, { name = ("Zoë"):sub(1, 3) })
-      assert.equal(kind == "table" and "Zo\195" or nil, (state:get "k" or {}).name)
+      assert_rejected("UTF%-8", state, { name = ("Zoë"):sub(1, 3) })
     end)
 
-    it("is reported if it is a float that may be a rounded id", function()
+    it("is rejected if it is a float that may be a rounded id", function()
       local plain = assert(store[kind](store, "t"))
       assert(plain:put("a", 2 ^ 53 - 1) and plain:put("a", 1e30))
       assert(plain:put("a", rawget(math, "maxinteger") or 1))
-      assert_reported("rounded", plain, 2 ^ 60)
+      assert_rejected("rounded", plain, 2 ^ 60)
     end)
   end)
 end

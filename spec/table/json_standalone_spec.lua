@@ -48,16 +48,18 @@ describe("without lua-cjson,", function()
     end
   end)
 
-  it("saving an array does not search for it", function()
-    assert.equal("0\n", run(WITHOUT_CJSON .. [[
-      local store, searches = assert(require("sediment").open "store"), 0
-      assert(store:kv("t"):put("k", "v"))
-      local array = setmetatable({}, require("sediment.serde.json.marks").array_meta)
-      local t = assert(store:table("t", { snapshot = true, decode = function() return array end }))
-      local function count() searches = searches + 1 end
-      require = count
-      assert(t:snapshot())
-      print(searches)]]))
+  it("nothing searches for it", function()
+    assert.equal("0\n", run [[
+      local searches = 0
+      package.preload.cjson = function() searches = searches + 1 end
+      local store = assert(require("sediment").open "store")
+      assert(store:kv("t", { format = "json" }):put("k", { {}, setmetatable({}, {}) }))
+      local function same(value) return value end
+      for _ = 1, 2 do
+        local t = assert(store:table("t", { format = "connect", snapshot = true, decode = same }))
+        assert(t:get "k" and t:snapshot())
+      end
+      print(searches)]])
   end)
 
   it("a view is built, and no module takes the library's name", function()
