@@ -9,7 +9,7 @@ describe("a store in a " .. contract.kind, function()
   for _, area in ipairs { "topics", "configs", "append", "read", "lookups", "consumers", "groups", "tables", "kv", "command",
                           "checkpoints", "jobs", "exactly_once", "hosted_jobs", "reading", "input", "partitioners",
                           "queues", "selection", "partitions", "times", "failed_records",
-                          "mismatches", "mismatch_command" } do
+                          "mismatches", "mismatch_command", "formats" } do
     describe("and " .. area, assert(loadfile(here .. "../contract/" .. area .. ".lua", "t", load_in)))
   end
 end)

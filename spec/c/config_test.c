@@ -60,8 +60,9 @@ TEST(rows_have_their_defaults_and_ascend) {
   static const char *const expected[][2] = {
     { "cleanup.policy", "delete" }, { "compression.gzip.level", "-1" }, { "compression.lz4.level", "9" },
     { "compression.type", "producer" }, { "compression.zstd.level", "3" }, { "delete.retention.ms", "86400000" },
-    { "file.delete.delay.ms", "60000" }, { "flush.messages", FOREVER }, { "flush.ms", "1000" }, { "index.interval.bytes", "4096" },
-    { "key.expiry", "0" }, { "kind", "none" }, { "local.retention.bytes", "-2" }, { "local.retention.ms", "-2" },
+    { "file.delete.delay.ms", "60000" }, { "flush.messages", FOREVER }, { "flush.ms", "1000" }, { "format", "string" },
+    { "index.interval.bytes", "4096" }, { "key.expiry", "0" }, { "key.format", "string" },
+    { "kind", "none" }, { "local.retention.bytes", "-2" }, { "local.retention.ms", "-2" },
     { "max.compaction.lag.ms", "604800000" }, { "max.message.bytes", "1048588" }, { "message.timestamp.after.max.ms", "3600000" },
     { "message.timestamp.before.max.ms", FOREVER }, { "message.timestamp.type", "CreateTime" }, { "min.cleanable.dirty.ratio", "0.5" },
     { "min.compaction.lag.ms", "0" }, { "partitioner", "murmur2" }, { "policy.interval.ms", "3600000" }, { "policy.script", "" }, { "preallocate", "0" },

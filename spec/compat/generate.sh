@@ -56,4 +56,5 @@ generate "bookkeeping-$version" write_amounts closed
 [ "$version" -ne 5 ] || generate "lenient-$version" write_lenient closed
 [ "$version" -le 5 ] || generate "statuses-$version" write_view_statuses closed
 [ "$version" -le 5 ] || generate "standby-$version" write_standby closed
+[ "$version" -le 5 ] || generate "formats-$version" write_formats closed
 [ "$version" -le 5 ] || generate "origins-$version" write_origins closed

@@ -30,6 +30,32 @@ describe("resty.sediment over a cluster", function()
     return n
   end
 
+  it("applies a format to the handle, and to what its store opens afterwards", function()
+    local init = [[init_by_lua_block {
+      store = require("resty.sediment").open(%q)
+      topic = store:topic(%q, { format = "json", cleanup_policy = "compact" })
+      rows = store:kv %q
+    }]]
+    nginx = workers.serve { http = init:format(PATH, workers.name, workers.name) }
+    assert.equal("1234", run [[
+      assert(topic:append("a", { 1 }) and topic:append_async("b", { 2 }):wait())
+      assert(topic:append_batch { { key = "c", value = { 3 } } })
+      assert(store:transaction(function(tx) tx:append(topic, "d", { 4 }) end))
+      local text = ""
+      for _, _, value in topic:records { follow = true, limit = 4 } do text = text .. value[1] end
+      return text]])
+    assert.equal("1 1 1 json [1]", run(([[
+      local consumer = assert(store:consumer { topics = { %q } })
+      local again = assert(store:topic %q)
+      return table.concat({ consumer:poll { timeout_ms = 30000 }[1].value[1], rows:get "a"[1],
+        again:record(0).value[1], again:config().format,
+        again:record(0, 0, { format = "string" }).value }, " ")]]):format(workers.name, workers.name)))
+    assert.equal("[1]", run(([[
+      assert(topic:alter({}, { "format" }))
+      return store:topic(%q):record(0).value]]):format(workers.name)))
+    assert.equal("", nginx:errors())
+  end)
+
   it("keeps a shared table in state_dir, and follows the topic", function()
     for i = 1, 20000 do assert(topic:append_async(i, "v")) end
     assert(topic:flush())

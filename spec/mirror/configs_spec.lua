@@ -19,6 +19,8 @@ local ROWS = {
   ["max.compaction.lag.ms"] = { HOUR },
   ["min.cleanable.dirty.ratio"] = { 0.25 },
   ["key.expiry"] = { true },
+  ["format"] = { "json" },
+  ["key.format"] = { "tuple" },
   ["kind"] = { "table", policy = "compact" },
   ["partitioner"] = { "crc32" },
   ["policy.script"] = { "script", policy = "compact" },

@@ -22,6 +22,8 @@ local NUMBERS = {
 
 local WORDS = {
   ["cleanup.policy"] = { "delete", { "delete", "compact", "compact,delete", "" } },
+  format = { "string", { "string", "json", "int32", "int64", "double", "hex", "base64" } },
+  ["key.format"] = { "string", { "string", "tuple", "int32", "int64", "double", "hex", "base64" } },
   ["message.timestamp.type"] = { "CreateTime", { "CreateTime", "LogAppendTime" } },
   ["compression.type"] = { "producer", { "uncompressed", "zstd", "lz4", "snappy", "gzip", "producer" } },
 }

@@ -126,7 +126,7 @@ describe("a state table", function()
           function() state:put("a") end,
         ["bad argument #1 to 'put' %(key: string or integer expected, got nil%)"] = function() state:put(nil, "1") end,
         ["bad argument #1 to 'delete' %(key: string or integer expected, got 0.5%)"] = function() state:delete(0.5) end,
-        ["bad argument to 'put' %(value: string or finite number expected, got table%)"] = function() state:put("a", {}) end,
+        ["bad argument to 'put' %(value: string or finite number expected, got table; .*"] = function() state:put("a", {}) end,
         ["bad argument to 'put' %(unknown option 'x'.*%)"] = function() state:put("a", "1", { x = 1 }) end,
         ["bad argument to 'delete' %(sync: boolean expected, got number%)"] = function() state:delete("a", { sync = 1 }) end,
       } do

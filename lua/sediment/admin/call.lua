@@ -3,6 +3,7 @@
 local check = require "sediment.base.check"
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
+local raw = require "sediment.topic.raw"
 
 local call = {}
 
@@ -39,7 +40,7 @@ end
 ---@param store sediment.store
 ---@param visit fun(name: string, topic: sediment.topic)
 function call.each_topic(store, visit)
-  local open = check.is_local(store) and core.peek_topic or store.topic
+  local open = check.is_local(store) and core.peek_topic or raw.topic
   for _, name in ipairs(errors.must(store:topics())) do
     errors.unless("unknown_topic", function() visit(name, errors.must(open(store, name))) end)
   end

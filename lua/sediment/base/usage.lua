@@ -35,6 +35,16 @@ function usage.relay(method, ok, ...)
   usage.raise((check.bare(...):gsub("^bad argument #%d+ to '[^']*'", head)))
 end
 
+--- The same for a pcall of that method itself, whose error numbers the argument correctly.
+---@param method string
+---@param ok boolean
+---@return any ...
+function usage.pass(method, ok, ...)
+  if ok then return ... end
+  if type((...)) ~= "string" then error(..., 0) end
+  usage.raise((check.bare(...):gsub("^(bad argument #%d+ to )'%?'", "%1'" .. method .. "'")))
+end
+
 ---@param method string
 ---@param argument? integer
 ---@param options any

@@ -1,5 +1,6 @@
 -- What the methods of consumers take and say, here and on a Kafka cluster. What is wrong is raised at the caller of the method that asks.
 local check = require "sediment.base.check"
+local raw = require "sediment.topic.raw"
 local records = require "sediment.format.records"
 local times = require "sediment.base.times"
 
@@ -47,7 +48,7 @@ function consumer_options.take(options)
   problem = records.problem(options, topics)
   if problem then check.refuse("consumer", 1, problem, 2) end
   return {
-    key_format = options.key_format, format = options.format,
+    key_format = options.key_format, format = options.format, is_raw = raw.is_consumer(options),
     topics = topics, group = options.group, reset = reset, uncommitted = ISOLATIONS[isolation],
     on_corrupt = on_corrupt ~= "fail" and on_corrupt,
   }

@@ -22,7 +22,10 @@ end
 local function topics_of(object)
   local class = getmetatable(object)
   local name = type(class) == "table" and class.__name
-  if name == "sediment.topic" then return { type(object) == "table" and object.plain or object } end
+  if name == "sediment.topic" then
+    if type(object) == "userdata" then return { object } end
+    return rawget(object, "raw") and topics_of(object.raw) or { object.plain or object }
+  end
   if name == "sediment.table" and not object.log.waits_on_network then return { object.topic } end
   return name == "sediment.consumer" and object.backend and object.backend.handles
 end

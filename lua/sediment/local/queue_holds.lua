@@ -6,6 +6,7 @@ local Scheduler = lazy.require "sediment.scheduler"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
+local formatted = require "sediment.format.topic"
 local offsets = lazy.require "sediment.local.offsets"
 local queue_commit = require "sediment.metadata.queue_commit"
 local retention_groups = require "sediment.topic.retention_groups"
@@ -45,9 +46,10 @@ function queue_holds.config(store, topic, given)
   return names and check.copy_with(given, key, names) or given
 end
 
-local function checked(store, name, before, ...)
+local function checked(store, name, before, ok, topic, ...)
   if before then shortened.check(store, name, before, Scheduler.of(core.life(store))) end
-  return ...
+  if not (ok and topic) then return ok, topic, ... end
+  return true, formatted.attach(topic, core.declared_formats(topic))
 end
 
 --- store:topic

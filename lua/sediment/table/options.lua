@@ -3,6 +3,7 @@ local all = require "sediment.base.check"
 local format = require "sediment.format"
 local formats = require "sediment.table.values.formats"
 local times = require "sediment.base.times"
+local usage = require "sediment.base.usage"
 
 local table_options = {}
 
@@ -106,6 +107,9 @@ table_options.problem = problem
 
 function table_options.has(name) return CHECKS[name] ~= nil end
 
+-- What decode made is no record's value, whatever the program says of its version.
+local function schema_of(given) return formats.tag(given) .. " " .. (given.schema or "") end
+
 --- The options, checked, and with what was left out. What is wrong is raised at the caller of the caller.
 function table_options.take(given, scheduler)
   given = given == nil and {} or given
@@ -119,10 +123,27 @@ function table_options.take(given, scheduler)
     prefix = given.prefix ~= "" and given.prefix or nil,
     time = given.at and times.ms_of(given.at.time),
     snapshot_name = given.snapshot == true and "" or given.snapshot,
-    -- What decode made is no record's value, whatever the program says of its version.
-    schema = formats.tag(given) .. " " .. (given.schema or ""),
+    schema = schema_of(given),
     snapshot_every = given.snapshot_every or SNAPSHOT_EVERY,
+    given = given,
   }
+end
+
+--- Adds the formats that the topic declares, unless the program has named others. Its `decode`
+--- overrides the format of the values too.
+---@param options table from `take`
+---@param value_format? string
+---@param key_format? string
+function table_options.declare(options, value_format, key_format)
+  if not (value_format or key_format) then return end
+  local given = all.copy_with(options.given, "key_format", options.key_format or key_format)
+  if not (given.format or given.decode) then
+    given.format, options.is_declared_json = value_format, value_format == "json"
+  end
+  local wrong = formats.problem(given)
+  if wrong then usage.reject("table", 2, wrong) end
+  options.format, options.key_format = all.keyword(given.format), given.key_format
+  options.schema = schema_of(given)
 end
 
 return table_options

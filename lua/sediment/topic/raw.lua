@@ -3,21 +3,46 @@ local check = require "sediment.base.check"
 
 local raw = {}
 
+local NONE = {}
+
+-- The metatable of the options of a consumer that ignores declarations.
+local RawConsumer = {}
+
 --- As store:topic, but the handle neither encodes nor decodes.
 ---@param store any
 ---@param name string
 ---@param config? table
 ---@return sediment.topic?, string?, string?
-function raw.topic(store, name, config) return store:topic(name, config) end
+function raw.topic(store, name, config)
+  local topic, message, code = store:topic(name, config)
+  if not topic then return nil, message, code end
+  return type(topic) == "table" and rawget(topic, "raw") or topic
+end
 
---- Returns a copy of the options of a table, a consumer or a queue, in which each format that they
---- do not name is "string".
+--- Returns a copy of the options of a table, in which each format that they do not name is
+--- "string".
 ---@param given? table
 ---@return table
 function raw.options(given)
-  local options = check.copy_with(given or {}, "key_format", given and given.key_format or "string")
+  given = given or NONE
+  local options = check.copy_with(given, "key_format", given.key_format or "string")
   if not (options.format or options.decode) then options.format = "string" end
   return options
 end
+
+--- As store:consumer. Unlike the format "string", it does not touch the records.
+---@param store any
+---@param options any
+---@return sediment.consumer?, string?, string?
+function raw.consumer(store, options)
+  if type(options) ~= "table" then return store:consumer(options) end -- It rejects them.
+  local copy = check.copy_with(options, "topics", options.topics)
+  return store:consumer(setmetatable(copy, RawConsumer))
+end
+
+--- Whether a consumer's options come from `raw.consumer`.
+---@param options table
+---@return boolean
+function raw.is_consumer(options) return getmetatable(options) == RawConsumer end
 
 return raw

@@ -1,5 +1,6 @@
 -- Converts the records of `sediment cat` by --key-format and --value-format.
 local core = require "sediment.core"
+local declared = require "sediment.topic.declared"
 local errors = require "sediment.base.errors"
 local formats = require "sediment.command.options.formats"
 local naming = require "sediment.command.keys.naming"
@@ -14,6 +15,17 @@ local text = require "sediment.command.terminal.text"
 ---@field warned table<string, true>
 local Formats = {}
 Formats.__index = Formats
+
+--- Completes the command line with the formats that its topic declares. `produce` takes the output
+--- of --json as bytes, so that uses a declaration only to find --key.
+---@param store sediment.store
+---@param given table
+function Formats.inherit(store, given)
+  if not given.json then return formats.inherit(store, given) end
+  if given.key_format then return end
+  local _, key_format = declared.find(store, given.topic)
+  given.key = formats.encoder(key_format, "key", "usage")(given.key)
+end
 
 ---@param store? sediment.store
 ---@param given table

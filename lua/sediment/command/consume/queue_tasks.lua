@@ -2,8 +2,11 @@
 local arguments = require "sediment.command.options.arguments"
 local change = require "sediment.queue.tasks.change"
 local check = require "sediment.base.check"
+local declared = require "sediment.topic.declared"
 local errors = require "sediment.base.errors"
 local failure_text = require "sediment.queue.failure_text"
+local format = require "sediment.format"
+local formats = require "sediment.command.options.formats"
 local json = require "sediment.command.terminal.json"
 local list = require "sediment.queue.tasks.list"
 local modes = require "sediment.queue.state.modes"
@@ -37,12 +40,21 @@ local function method_of(given)
   end
 end
 
+-- A record that does not fit is listed with its bytes.
+local function text_of(part, name, bytes)
+  if not (name and bytes) then return bytes end
+  return errors.catch(format.new(part, name).text, bytes) or bytes
+end
+
 local function print_tasks(state, given, which)
+  local value_format, key_format = declared.find(state.store, state.topic_name)
   local tasks = list.find(state, check.copy_with(which, "limit", which.limit + 1))
   local rows = { HEADINGS }
   local has_more = table.remove(tasks, math.min(#tasks, which.limit) + 1) ~= nil
   for i, task in ipairs(tasks) do
+    task.key = text_of("key", key_format, task.key)
     if given.json then
+      task.value = text_of("value", value_format, task.value)
       json.print(check.copy_with(task, "headers"))
     else
       rows[i + 1] = {
@@ -99,6 +111,8 @@ function queue_tasks.action(given)
   end
   if not method then return false end
   return function(state)
+    local _, key_format = declared.find(state.store, state.topic_name)
+    which.key = formats.encoder(key_format, "key", "usage")(which.key)
     ACTIONS[method](state, given, which, method)
     return 0
   end

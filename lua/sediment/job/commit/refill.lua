@@ -5,6 +5,7 @@ local core = require "sediment.core"
 local declared = require "sediment.job.declared"
 local errors = require "sediment.base.errors"
 local other_writers = require "sediment.job.commit.other_writers"
+local raw = require "sediment.topic.raw"
 local tasks = require "sediment.scheduler.tasks"
 local view_status = require "sediment.table.view_status"
 
@@ -12,7 +13,7 @@ local refill = {}
 
 local function topic_of(run, name)
   local store = run.options.store
-  return errors.unless("unknown_topic", store.topic, store, name)
+  return errors.unless("unknown_topic", raw.topic, store, name)
 end
 
 local function is_refilling(topic) return core.view_status(topic) == "refilling" end

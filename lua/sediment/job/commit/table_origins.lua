@@ -9,6 +9,7 @@ local job_commit = require "sediment.metadata.job_commit"
 local other_writers = require "sediment.job.commit.other_writers"
 local partitions = require "sediment.job.input.partitions"
 local position = require "sediment.topic.position"
+local raw = require "sediment.topic.raw"
 local rebuild = require "sediment.job.commit.rebuild"
 
 local table_origins = {}
@@ -70,7 +71,7 @@ local function discarded_tables(run, old)
   local store = run.options.store
   for _, name in ipairs(check.sorted_keys(old.outputs)) do
     local topic = is_discarded(run, name, marks)
-      and errors.unless("unknown_topic", store.topic, store, name)
+      and errors.unless("unknown_topic", raw.topic, store, name)
     if topic and has_records(topic, run.is_cluster, true) then table.insert(names, name) end
   end
   return names
@@ -85,7 +86,7 @@ local function find_foreign_rows(run, facts, names, summaries)
     if has_hook_rows and origins.hooked[name] and not summaries[name] then
       return HOOKED:format(name), name
     end
-    local topic = errors.must(run.options.store:topic(name))
+    local topic = errors.must(raw.topic(run.options.store, name))
     local group = other_writers.find_present(run, { name = name, topic = topic })
     if group then return SHARED:format(check.shown(group), name), name end
   end

@@ -3,6 +3,7 @@
 local check = require "sediment.base.check"
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
+local raw = require "sediment.topic.raw"
 
 local expiry = {}
 
@@ -16,7 +17,7 @@ function expiry.sweep(script, options)
   local store = options.store
   if not (store and check.is_local(store)) then return nil end
   for _, name in ipairs(script.reads) do
-    if must(must(store:topic(name)):config())["key.expiry"] then
+    if must(must(raw.topic(store, name)):config())["key.expiry"] then
       local _, failure, code = core.sweep(store) -- One sweep covers all topics of the store.
       return code ~= "readonly" and failure or nil
     end

@@ -1,6 +1,7 @@
 -- Checks the fields `on_batch` and `batch` of a script.
 local check = require "sediment.base.check"
 local core = require "sediment.core"
+local record_formats = require "sediment.format.records"
 
 local declaration = {}
 
@@ -50,8 +51,6 @@ local function conflict_in(script)
     if script[name] then return CANNOT_HAVE:format(name) end
   end
   if script.commit_every ~= nil then return CANNOT_HAVE:format "commit_every" end
-  local has_format = script.format or script.key_format
-  if script.dead_letter and not has_format then return UNUSED_DEAD_LETTER end
 end
 
 -- The run passes the next batch in place of the state.
@@ -70,6 +69,16 @@ function declaration.complete(script)
   local limits, problem = limits_of(given)
   if not limits then return "batch: " .. problem end
   script.batch, script.commit_every, script.on_record = limits, limits.max, add_to_batch
+end
+
+--- Returns what is wrong with the script, given the formats that its inputs declare.
+---@param script table
+---@param store any
+---@return string?
+function declaration.format_problem(script, store)
+  if not (script.on_batch and script.dead_letter) then return nil end
+  local names = record_formats.with_declared(script, script.reads, store)
+  if not (names.format or names.key_format) then return UNUSED_DEAD_LETTER end
 end
 
 return declaration

@@ -5,6 +5,7 @@ local core = require "sediment.core"
 local ends = require "sediment.job.input.ends"
 local errors = require "sediment.base.errors"
 local job_commit = require "sediment.metadata.job_commit"
+local raw = require "sediment.topic.raw"
 local versions = require "sediment.job.view.versions"
 local view_errors = require "sediment.table.view_errors"
 
@@ -46,7 +47,7 @@ function other_jobs.exist(job) return next(running_groups(job)) ~= nil end
 local function new_rounds(store, name)
   local function commits() return (store:group(name) or {}).offsets or {} end
   local topics, count = {}, 0
-  for topic in pairs(commits()) do topics[topic], count = store:topic(topic), count + 1 end
+  for topic in pairs(commits()) do topics[topic], count = raw.topic(store, topic), count + 1 end
   return Rounds.new(count, { -- No chain of views is longer than the list of their topics.
     ends = function() return errors.unless("unknown_topic", ends.of, topics) end,
     has_reached = function(goal) return ends.reached(goal, ends.with_commits(store, name, {})) end,

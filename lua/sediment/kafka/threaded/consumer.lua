@@ -168,13 +168,10 @@ end
 
 --- store:consumer(options), within so long, and as long as a group may wait for its members
 local function open(store, ms, options)
-  local grouped = type(options) == "table" and options.group
-  local formats
-  if type(options) == "table" and (options.key_format ~= nil or options.format ~= nil) then
-    local given = consumer_options.take(options)
-    formats = record_formats.new(given, given.topics, store)
-    options = check.copy_with(check.copy_with(options, "key_format"), "format")
-  end
+  local given = consumer_options.take(options)
+  local grouped = given.group
+  local formats = record_formats.of_consumer(given, store)
+  options = check.copy_with(check.copy_with(options, "key_format"), "format")
   local kept, message, code = store.agents:keep(ms + (grouped and Feed.JOIN_MS or 0), name_of(options), "consumer", options)
   if not kept then return nil, message, code end
   local self = setmetatable({

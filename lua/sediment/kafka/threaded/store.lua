@@ -4,6 +4,8 @@
 -- All but append_async waits for the network, so all but that is refused where nginx can neither yield nor block. What waits is done by
 -- agents (agents.lua). Appends go out by a producer of this process's own: librdkafka's threads send them, and their reports are fetched by
 -- whoever waits. Nothing is opened in init_by_lua*: `open` and `topic` give handles there, as of a store in a folder.
+local declared = require "sediment.topic.declared"
+local formatted = require "sediment.format.topic"
 local kafka = require "sediment.kafka.backend"
 local append_async = require "sediment.kafka.append_async"
 local connection = require "sediment.kafka.threaded.connection"
@@ -36,8 +38,15 @@ function Store:topic(name, config)
   remembered.check(name, config)
   local made = topic.new(self, name, config)
   remembered.add(self, made)
-  return made
+  return formatted.attach(made, declared.of(self, name))
 end
+
+Store.delete_topic = after(connection.reachable, "delete_topic", function(errand, self, name, ...)
+  local done, message, code = errand:ask("store", "delete_topic", name, ...)
+  if not done then return nil, message, code end
+  declared.forget(self, name)
+  return done
+end)
 
 Store.consumer = after(connection.reachable, "consumer", function(errand, self, options)
   return consumer.open(self, errand:left_ms(), options)

@@ -7,16 +7,20 @@ local disk = require "sediment.queue.state.disk"
 local errors = require "sediment.base.errors"
 local group = require "sediment.queue.group"
 local layout = require "sediment.queue.state.layout"
+local lazy = require "sediment.base.lazy"
 local lease = require "sediment.queue.lease"
 local old_expiries = require "sediment.queue.take.old_expiries"
 local remote = require "sediment.local.remote"
 local waits = require "sediment.local.waits"
+
+local formats = lazy.require "sediment.queue.formats"
 
 local take = {}
 
 -- A wait that blocks notices added partitions and a clock step only when it ends.
 local BLOCKING_MS = 1000
 local FULL_MS = 10 * 60000 -- between two reports of max_pending
+local TRY_AGAIN = { has_more = true } -- stands for a claim
 local FULL = "%d tasks are leased or await a retry, so no new record is taken until one is "
   .. "finished (max_pending)"
 local HOLD_RESTORED = "added the group to the topic's retention.groups again, so that retention "
@@ -68,6 +72,15 @@ local function claim_once(state, options, request)
   return claim
 end
 
+-- Returns as `take.once`. For `work`, a record that does not fit is only a failed attempt.
+local function decoded(state, options, task)
+  local done, message, code = formats.decode_task(options.formats, task)
+  if done then return task end
+  if not (options.is_work and code == "invalid_record") then return nil, message, code end
+  state:warn(message)
+  return false, TRY_AGAIN
+end
+
 --- One transaction. Returns a task; or false and what the next try should wait for; or a failure.
 ---@param state sediment.queue.state
 ---@param options sediment.queue.options
@@ -89,6 +102,7 @@ function take.once(state, options, request)
   if not claim.token then return false, claim end
   local task = lease.new_task(state, claim)
   state.spare_claim, claim.records, claim.text = claim, false, false
+  if options.formats then return decoded(state, options, task) end
   return task
 end
 

@@ -9,6 +9,7 @@ local keyed = require "sediment.table.values.key_format"
 local kv = require "sediment.table.kv"
 local kv_topic = require "sediment.table.kv.current_topic"
 local methods = require "sediment.table.methods"
+local raw = require "sediment.topic.raw"
 local table_options = require "sediment.table.options"
 local usage = require "sediment.base.usage"
 
@@ -66,7 +67,7 @@ end
 ---@param options sediment.kv_options
 ---@return table?, string?, string?
 function view.open_kv(store, name, options)
-  local topic, message, code = kv_topic.only_view(name, store:topic(name))
+  local topic, message, code = kv_topic.only_view(name, raw.topic(store, name))
   if not topic then return nil, message, code end
   local tbl
   tbl, message, code = kv.open_unmarked(store, name, topic, options)

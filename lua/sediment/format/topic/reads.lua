@@ -1,0 +1,79 @@
+-- The methods `records` and `record` with formats. Each function gets the method that reads bytes.
+local check = require "sediment.base.check"
+local codec = require "sediment.format.topic.codec"
+local errors = require "sediment.base.errors"
+local usage = require "sediment.base.usage"
+local watched_writes = require "sediment.base.watched_writes"
+
+local reads = {}
+
+local RECORD_OPTIONS = { format = true, key_format = true }
+
+local pcall = pcall
+
+local function place_of(log, p, offset)
+  if getmetatable(log).__name == "sediment.partition" then return ("offset %.0f"):format(offset) end
+  return ("topic '%s', partition %.0f, offset %.0f"):format(watched_writes.name_of(log), p, offset)
+end
+
+-- `partition` is that of a read whose iterator does not return one.
+local function decoding(read, formats, log, partition)
+  local decode_key, decode_value = formats.decode_key, formats.decode_value
+  return function()
+    local offset, key, value, timestamp, headers, p = read()
+    if not offset then return nil end
+    local ok
+    if decode_key and key then
+      ok, key = pcall(decode_key, key)
+      if not ok then codec.fail(key, place_of(log, p or partition, offset), "key_format") end
+    end
+    if decode_value and value then
+      ok, value = pcall(decode_value, value)
+      if not ok then codec.fail(value, place_of(log, p or partition, offset), "format") end
+    end
+    if p then return offset, key, value, timestamp, headers, p end
+    return offset, key, value, timestamp, headers
+  end
+end
+
+---@param records function
+---@param log any a raw topic or a standalone partition
+---@param given any the options
+---@param declared? sediment.format.codec
+---@return function, nil, nil, any
+function reads.records(records, log, given, declared)
+  local formats, options = codec.override(declared or codec.NONE, "records", 1, given)
+  local partition = 0
+  if type(options) == "table" then
+    local key = codec.encode(formats.encode_key, options.key, "records", 1, "key")
+    options, partition = check.copy_with(options, "key", key), tonumber(options.partition) or 0
+  end
+  local read, _, _, reader = usage.pass("records", pcall(records, log, options))
+  if not (formats.decode_key or formats.decode_value) then return read, nil, nil, reader end
+  return decoding(read, formats, log, partition), nil, nil, reader
+end
+
+local function decode_record(record, formats, log)
+  local function read() return record.offset, record.key, record.value end
+  local _, key, value = decoding(read, formats, log, record.partition)()
+  record.raw_key, record.raw_value, record.key, record.value = record.key, record.value, key, value
+  return record
+end
+
+---@param read_record function
+---@param log any a raw topic or a standalone partition
+---@param offset any
+---@param p any
+---@param options any
+---@param declared? sediment.format.codec
+---@return sediment.record?, string?, string?
+function reads.record(read_record, log, offset, p, options, declared)
+  if options ~= nil then usage.check_options("record", 3, options, RECORD_OPTIONS) end
+  local formats = codec.override(declared or codec.NONE, "record", 3, options)
+  local record, message, code = usage.pass("record", pcall(read_record, log, offset, p))
+  if message then return nil, message, code end
+  if not record then return nil end
+  return errors.catch(decode_record, record, formats, log)
+end
+
+return reads
