@@ -66,7 +66,9 @@ describe("a table in nginx", function()
     if shared == "false" then
       it("shows no value of a short update before on_change has completed it", function()
         start [[local function complete(_, value) value.is_complete = true end
-          state = store:table("t", { follow = true, format = "json", on_change = complete })]]
+          state = store:table("t", {
+            follow = true, format = "json", decode = function(v) return v end, on_change = complete,
+          })]]
         assert.equal("0", run [[local incomplete = 0
           for i = 1, 600 do
             assert(store:topic("t"):append("k" .. i, "{}"))
@@ -81,7 +83,9 @@ describe("a table in nginx", function()
             ngx.sleep(0.005)
             value.is_complete = true
           end
-          state = store:table("t", { follow = true, format = "json", on_change = complete })]]
+          state = store:table("t", {
+            follow = true, format = "json", decode = function(v) return v end, on_change = complete,
+          })]]
         assert.equal("true", run [[assert(store:topic("t"):append("k", "{}"))
           repeat ngx.sleep(0.001) until state:get "k"
           return state:get("k").is_complete]])
