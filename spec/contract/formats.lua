@@ -71,6 +71,8 @@ it("stores the text of an object or an array unchanged, and rejects other string
   end
   assert.matches("invalid JSON", raised(topic.append, topic, "a", "{"))
   assert.matches("UTF%-8", raised(topic.append, topic, "a", '["\255"]'))
+  assert.matches("surrogate", raised(topic.append, topic, "a", '["\\ud800"]'))
+  assert.has_error(function() topic:append("a", ("["):rep(5000) .. ("]"):rep(5000)) end)
   local batch = { { value = {} }, { value = "x" } }
   assert.matches("record 2: value", raised(topic.append_batch, topic, batch))
   local function write(tx) tx:append(topic, "a", "x") end

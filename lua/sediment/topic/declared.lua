@@ -24,27 +24,24 @@ local function remembered_configs(store, name) return (remembered[store] or NONE
 
 -- ---- finding ----
 
---- Returns nil for each part without a declaration.
----@param store any
----@param name string
----@param topic any the store's open topic of that name
----@return string? format
----@return string? key_format
-function declared.of(store, name, topic)
-  if can_save(store) then return core.declared_formats(topic) end
-  local configs = remembered_configs(store, name)
-  return configs.format, configs["key.format"]
+local function peek(store, name)
+  if not core.check_topic_name(name) then return nil end
+  return errors.unless("unknown_topic", core.peek_topic, store, name)
 end
 
---- The same without a handle. A missing topic declares nothing, and other failures are raised.
+--- Returns nil for each part without a declaration. A missing topic declares nothing, and other
+--- failures to open it are raised.
 ---@param store any
 ---@param name string
+---@param topic? any its raw handle, which saves opening another
 ---@return string? format
 ---@return string? key_format
-function declared.find(store, name)
-  if not can_save(store) then return declared.of(store, name) end
-  local topic = core.check_topic_name(name)
-    and errors.unless("unknown_topic", core.peek_topic, store, name)
+function declared.find(store, name, topic)
+  if not can_save(store) then
+    local configs = remembered_configs(store, name)
+    return configs.format, configs["key.format"]
+  end
+  topic = topic or peek(store, name)
   if not topic then return nil end
   return core.declared_formats(topic)
 end

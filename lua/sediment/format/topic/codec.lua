@@ -11,6 +11,7 @@ local codec = {}
 
 --- Each function raises what it cannot convert. A part without a format has `false`.
 ---@class sediment.format.codec
+---@field format string|false
 ---@field key_format string|false
 ---@field encode_key function|false
 ---@field decode_key function|false
@@ -20,12 +21,12 @@ local codec = {}
 local MISFIT = '%s: %s; pass %s = "string" to read its bytes'
 
 local pcall, type = pcall, type
-local _, encode_json = json.new {}
+local decode_json, encode_json = json.new()
 
 ---@type sediment.format.codec
 codec.NONE = {
-  key_format = false, encode_key = false, decode_key = false, encode_value = false,
-  decode_value = false,
+  key_format = false, encode_key = false, decode_key = false,
+  format = false, encode_value = false, decode_value = false,
 }
 
 -- ---- choosing the formats ----
@@ -43,14 +44,15 @@ local function set_keys(self, name)
   self.encode_key, self.decode_key = of and encoder_of(of), of and of.text
 end
 
-local function value_encoder(of, is_declared)
-  if of.name ~= "json" then return encoder_of(of) end
-  return is_declared and declared_json(encode_json) or encode_json
-end
-
 local function set_values(self, name, is_declared)
-  local of = name ~= "string" and format.new("value", name)
-  self.encode_value, self.decode_value = of and value_encoder(of, is_declared), of and of.value
+  self.format = name ~= "string" and name
+  if name == "json" then
+    self.encode_value = is_declared and declared_json(encode_json) or encode_json
+    self.decode_value = decode_json
+    return
+  end
+  local of = self.format and format.new("value", name)
+  self.encode_value, self.decode_value = of and encoder_of(of), of and of.value
 end
 
 local function derive(base, value_name, key_name, is_declared)
@@ -96,21 +98,27 @@ end
 ---@param method string
 ---@param argument integer
 ---@param name string of the part, for the message
+---@param index? any of its record in a batch
 ---@return any
-function codec.encode(encode, given, method, argument, name)
+function codec.encode(encode, given, method, argument, name, index)
   if not encode or type(given) == "nil" then return given end -- A NULL pointer equals nil.
   local ok, bytes = pcall(encode, given)
   if ok then return bytes end
   if type(bytes) ~= "string" then error(bytes, 0) end
+  if index then name = ("record %s: %s"):format(tostring(index), name) end
   usage.reject(method, argument, name .. ": " .. check.bare(bytes))
 end
 
---- Raises the failure for a record that a decoder has raised an error for.
+--- Call it when a decoder has raised an error. The named format says what is wrong with the bytes.
+---@param self sediment.format.codec
+---@param part "key"|"value"
+---@param bytes string
 ---@param raised any
 ---@param place string where the record is
----@param option "format"|"key_format"
-function codec.fail(raised, place, option)
-  local problem, code = select(2, errors.catch(error, raised, 0))
+function codec.fail(self, part, bytes, raised, place)
+  local option = part == "key" and "key_format" or "format"
+  local _, problem, code = errors.catch(format.new(part, self[option]).value, bytes)
+  if not code then error(raised, 0) end -- It is not the record's fault, as with an interrupt.
   errors.fail(code, MISFIT, place, problem, option)
 end
 

@@ -50,11 +50,9 @@ local function encode_batch(formats, records)
   local encoded = {}
   for i, record in pairs(records) do
     if type(record) == "table" then
-      local place = ("record %s: "):format(tostring(i))
-      local key = encode(formats.encode_key, record.key, "append_batch", 1, place .. "key")
-      local value = encode(formats.encode_value, record.value, "append_batch", 1, place .. "value")
-      record = check.copy_with(record, "key", key)
-      record.value = value
+      local value = encode(formats.encode_value, record.value, "append_batch", 1, "value", i)
+      record = check.copy_with(record, "value", value)
+      record.key = encode(formats.encode_key, record.key, "append_batch", 1, "key", i)
     end
     encoded[i] = record
   end

@@ -19,17 +19,21 @@ end
 -- `partition` is that of a read whose iterator does not return one.
 local function decoding(read, formats, log, partition)
   local decode_key, decode_value = formats.decode_key, formats.decode_value
+  local function fail(part, bytes, raised, p, offset)
+    codec.fail(formats, part, bytes, raised, place_of(log, p or partition, offset))
+  end
   return function()
     local offset, key, value, timestamp, headers, p = read()
     if not offset then return nil end
-    local ok
     if decode_key and key then
-      ok, key = pcall(decode_key, key)
-      if not ok then codec.fail(key, place_of(log, p or partition, offset), "key_format") end
+      local ok, decoded = pcall(decode_key, key)
+      if not ok then fail("key", key, decoded, p, offset) end
+      key = decoded
     end
     if decode_value and value then
-      ok, value = pcall(decode_value, value)
-      if not ok then codec.fail(value, place_of(log, p or partition, offset), "format") end
+      local ok, decoded = pcall(decode_value, value)
+      if not ok then fail("value", value, decoded, p, offset) end
+      value = decoded
     end
     if p then return offset, key, value, timestamp, headers, p end
     return offset, key, value, timestamp, headers

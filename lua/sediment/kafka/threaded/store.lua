@@ -38,7 +38,7 @@ function Store:topic(name, config)
   remembered.check(name, config)
   local made = topic.new(self, name, config)
   remembered.add(self, made)
-  return formatted.attach(made, declared.of(self, name))
+  return formatted.attach(made, declared.find(self, name))
 end
 
 Store.delete_topic = after(connection.reachable, "delete_topic", function(errand, self, name, ...)
