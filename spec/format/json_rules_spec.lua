@@ -1,7 +1,6 @@
 -- Every reader and every writer of JSON has the same rules.
 local check = require "sediment.base.check"
 local jobs = require "job.fixture"
-local json = require "sediment.format.json"
 local scripts = require "scripts"
 local sediment = require "sediment"
 
@@ -35,6 +34,12 @@ describe("JSON", function()
     ["a kv"] = function() return (assert(store:kv("t", JSON)):get "k") end,
     ["an in-memory table"] = table_reader(JSON),
     ["a shared table"] = table_reader { format = "json", shared = true },
+    ["a topic"] = function() return assert(input:record(0, 0, JSON)).value end,
+    ["a task"] = function()
+      assert(input:alter { format = "json" })
+      local task, message = assert(store:queue("t", { group = "q" })):take()
+      return assert(task, message).records[1].value
+    end,
     ["a consumer"] = function()
       local consumer = assert(store:consumer { topics = { "t" }, format = "json" })
       return assert(consumer:poll())[1].value
@@ -117,6 +122,8 @@ describe("JSON", function()
   local JOB_WRITERS = {
     ["a job's table"] = in_job({ dead_letter = "bad", tables = { out = JSON } },
       function(value, db) db.out:put("k", value) end),
+    ["a job's topic"] = in_job({ dead_letter = "bad" },
+      function(value) assert(store:topic("out", JSON)):append("k", value) end),
     ["a window"] = in_job({ dead_letter = "bad", windows = WINDOWS },
       function(value, db, record) db.w:add("k", record, function() return value end) end),
     ["a map"] = in_view(function(value) return { map = function() return value end } end),
@@ -133,7 +140,7 @@ describe("JSON", function()
       local state = assert(store:table("t", JSON))
       assert(store:transaction(function(tx) tx:put(state, "k", value) end))
     end,
-    ["a record"] = function(value) assert(json.encode(value)) end,
+    ["a topic"] = function(value) assert(assert(store:topic("out", JSON)):append("k", value)) end,
   }
   local REJECTED = {
     ["holes"] = { 1, nil, 3 }, ["not UTF-8"] = { "\255" }, ["rounded"] = { 2 ^ 60 },
@@ -159,7 +166,7 @@ describe("JSON", function()
     end)
   end
 
-  for _, name in ipairs { "a job's table", "a window" } do
+  for _, name in ipairs { "a job's table", "a job's topic", "a window" } do
     it("that is not UTF-8 fails only its record at " .. name, function()
       JOB_WRITERS[name] { "\255" }
       assert.equal(1, store:topic "bad":latest())
