@@ -104,7 +104,11 @@ local IMPORT = [[sqlite3 $d/db \
   "CREATE TABLE t (id TEXT PRIMARY KEY, customer, status, cents, country, note, at) WITHOUT ROWID" \
   ".import --csv --skip 1 $d/orders.csv t"]]
 
-programs.csv = comparison(inputs.csv, "produce rows $d/orders.csv --key id", IMPORT, "rows",
+-- SQLite imports every column as text.
+local PRODUCE = "produce rows $d/orders.csv --key id "
+  .. "--text id,customer,status,cents,country,note,at"
+
+programs.csv = comparison(inputs.csv, PRODUCE, IMPORT, "rows",
   "SELECT json_group_object(id, json_object('cents', cents, 'note', note, 'at', at)) FROM t")
 
 return programs

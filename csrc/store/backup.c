@@ -6,6 +6,7 @@
 
 #include "base/mem.h"
 #include "catalog/creation_intent.h"
+#include "catalog/load_file.h"
 #include "catalog/store.h"
 #include "log/admin/backup_cut.h"
 #include "log/offsets.h"
@@ -349,6 +350,14 @@ static int copy_policies(backup *b) {
   return rc;
 }
 
+static int copy_load_files(backup *b) {
+  int rc = 0;
+  for (size_t i = 0; rc == 0 && i < b->topics.count; i++) {
+    rc = sdm_load_file_back_up(b->store, b->topics.entries[i], b->fs, b->to);
+  }
+  return rc;
+}
+
 static int copy_tier_record(backup *b) {
   sdm_tier_record record = {0};
   int rc = *b->topics.defaults.remote_url ? sdm_tier_record_read(b->store->env.fs, b->store->env.root, false, &record) : 0;
@@ -371,6 +380,7 @@ static int finish(backup *b) {
   if (rc == 0) rc = write_checkpoint(b, SDM_RECOVERY_CHECKPOINT, &b->recovery);
   if (rc == 0) rc = write_checkpoint(b, SDM_CLEANER_CHECKPOINT, &b->cleaned);
   if (rc == 0) rc = copy_policies(b);
+  if (rc == 0) rc = copy_load_files(b);
   if (rc == 0) rc = copy_tier_record(b);
   if (rc == 0) rc = write_origin(b);
   if (rc == 0) rc = b->fs->sync_dir(b->fs, b->to, NULL);

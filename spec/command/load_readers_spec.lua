@@ -19,7 +19,9 @@ describe("sediment load", function()
     local _, stderr, status =
       scripts.sediment(directory, "load", name, "a.csv", "--store=store", "-kk", ...)
     if status ~= 0 then return nil, stderr, status end
-    for _, _, value in assert(store:topic(name)):records() do values[#values + 1] = value end
+    for _, _, value in assert(store:topic(name)):records { format = "string" } do
+      values[#values + 1] = value
+    end
     return table.concat(values, " "), stderr, status
   end
 
@@ -38,11 +40,11 @@ describe("sediment load", function()
       assert.equal('{"k":"a","c":null} {"k":"b","c":null}', values)
     end)
 
-    it("warns if the file has the text only in quotes", function()
+    it("notes if the file has the text only in quotes", function()
       local values, stderr = load('k,c\na,"NA"\n', "--null=NA")
       assert.equal('{"k":"a","c":"NA"}', values)
       assert.matches('line 2: the input has "NA" only in quotes', stderr, 1, true)
-      assert.is_nil(select(2, load(BOTH, "--null=NA")):find "warning")
+      assert.is_nil(select(2, load(BOTH, "--null=NA")):find "note")
     end)
   end)
 

@@ -1,4 +1,4 @@
--- sediment load: its changes, its guards and its output. The owners are in load_owners_spec.
+-- sediment load: its changes, its guards and its output. The other load_*_spec files have the rest.
 local disk = require "disk"
 local of = require "commands"
 local scripts = require "scripts"
@@ -48,8 +48,8 @@ describe("sediment load", function()
     refuses("%-%-null also applies to keys", "id,n\nNA,1\n", "--null=NA")
   end)
 
-  it("warns only of real blank lines in a single column without a header", function()
-    assert.not_matches("warning", (select(2, load("1\n2\n", "--columns=id"))))
+  it("notes only real blank lines in a single column without a header", function()
+    assert.not_matches("note", (select(2, load("1\n2\n", "--columns=id"))))
     assert.matches("line 2: skipped 1 row ", (select(2, load("1\n\n2\n", "--columns=id"))))
   end)
 
@@ -75,16 +75,17 @@ describe("sediment load", function()
   end)
 
   it("writes only the differences, in the file's order, and the deletions last", function()
-    assert.equal("t: 20 added, 0 changed, 0 unchanged, 0 deleted\n", loads(csv(1, 20)))
-    local next_file = csv(2, 20):gsub("k9,9", "k9,x"):gsub("k3,", "new,1\n%0")
+    local counts = "t: 20 added, 0 changed, 0 unchanged, 0 deleted\n"
+    assert.equal("t: numbers: n; text: id\n" .. counts, loads(csv(1, 20)))
+    local next_file = csv(2, 20):gsub("k9,9", "k9,0"):gsub("k3,", "new,1\n%0")
     local tried = loads(next_file, "--dry-run")
     assert.equal("t (dry run): 1 added, 1 changed, 18 unchanged, 1 deleted\n", tried)
     assert.equal('{"added":1,"changed":1,"deleted":1,"unchanged":18}\n', loads(next_file, "--json"))
     local written = {}
-    for _, key, value in store:topic("t"):records { from = 20 } do
+    for _, key, value in store:topic("t"):records { from = 20, format = "string" } do
       written[#written + 1] = key .. "=" .. tostring(value)
     end
-    assert.same({ 'new={"id":"new","n":"1"}', 'k9={"id":"k9","n":"x"}', "k1=nil" }, written)
+    assert.same({ 'new={"id":"new","n":1}', 'k9={"id":"k9","n":0}', "k1=nil" }, written)
     assert.same({ "", 23 }, { loads(next_file, "--quiet"), log_end() })
   end)
 
@@ -112,7 +113,7 @@ describe("sediment load", function()
     for _, counts in ipairs { "3 added", "3 unchanged" } do
       assert.matches(counts .. ".*2 replaced", loads(csv(1, 3) .. "k2,a\nk2,b\n", "--last-wins"))
     end
-    assert.same({ 3, '{"id":"k2","n":"b"}' }, { log_end(), (store:kv("t"):get "k2") })
+    assert.same({ 3, { id = "k2", n = "b" } }, { log_end(), (store:kv("t"):get "k2") })
   end)
 
   for stored, limit in pairs { [1] = 0, [9] = 4, [20] = 10, [109] = 10, [250] = 25 } do
@@ -141,14 +142,6 @@ describe("sediment load", function()
     assert.matches("1 deleted\nstatus 0", shell("cat f.csv |", "--key=id", "--max-delete=1"))
   end)
 
-  it("warns if it deletes rows and the file has no final line break", function()
-    local function warns(text) return select(2, load(text)):find "may be cut off" ~= nil end
-    assert.is_false(warns(csv(1, 100):sub(1, -2)))
-    assert.is_true(warns(csv(1, 99):sub(1, -2)))
-    assert.is_false(warns((csv(1, 98):gsub("\n", "\r"))))
-    assert.equal(98, store:kv("t"):count())
-  end)
-
   it("refuses a file that lacks a field of every stored row", function()
     loads(csv(1, 3))
     refuses("has the field 'n', but no row of f.csv.*%-%-drop%-fields", csv(1, 3, "id,m"))
@@ -158,22 +151,6 @@ describe("sediment load", function()
     assert.matches("3 changed", loads(csv(1, 3, "id,m"), "--drop-fields"))
     assert(store:kv("t"):put("k3", '{"id":"k3"}'))
     assert.matches("3 changed", loads(csv(1, 3)))
-  end)
-
-  it("refuses to store a field that is false as text or a number", function()
-    local text = "id,paid\nk1,\nk2,true\nk3,false\n"
-    loads(text, "--booleans=paid")
-    refuses("the field 'paid'.*%-%-booleans.*%-%-drop%-fields", text)
-    refuses("the field 'paid'", "id,paid,n\nk3,no,1\n", "--numbers=n", "--keep-missing")
-    refuses("the field 'paid' is false", "id,paid\nk1,\nk2,1\nk3,0\n", "--numbers=paid")
-    assert.matches("3 changed", loads(text, "--drop-fields"))
-    assert.matches("3 changed", loads(text, "--booleans=paid"))
-  end)
-
-  -- The other guard's advice would allow both changes.
-  it("names such a field before a missing one", function()
-    loads("id,paid,n\nk1,false,1\n", "--booleans=paid")
-    refuses("the field 'paid' is false", "id,paid,m\nk1,false,1\n")
   end)
 
   it("accepts JSON in which a field that was false is text", function()
@@ -190,7 +167,7 @@ describe("sediment load", function()
 
   it("prints its summary after its notices", function()
     of.write(csv(1, 3), "f.csv")
-    assert.matches("note: .*\nt: 3 added[^\n]*\nstatus 0\n$", shell("", "f.csv", "--key=id"))
+    assert.matches("created .*\nt: 3 added[^\n]*\nstatus 0\n$", shell("", "f.csv", "--key=id"))
   end)
 
   it("compares in a dry run with a table that has no file yet", function()
@@ -210,7 +187,7 @@ describe("sediment load", function()
   end)
 
   it("finishes after a full disk", function()
-    loads(csv(1, 300))
+    loads(csv(1, 300), "--text=n")
     local padded = csv(20, 320, nil, ("x"):rep(100))
     of.write(padded, "f.csv")
     local failure = shell("trap '' XFSZ; ulimit -f 32;", "f.csv", "--key=id")

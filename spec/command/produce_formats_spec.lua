@@ -44,6 +44,7 @@ describe("sediment produce", function()
 
   describe("with TSV", function()
     it("splits at tabs only", function()
+      assert(topic:append("k", "v")) -- The topic then saves no types.
       local input = "id\tName (a, b, c)\n1\tx, y, z\n"
       loads('nil={"id":"1","Name (a, b, c)":"x, y, z"}', "a.tsv", input)
       loads('nil={"a,b":"1,2"}', "a.txt", "a,b\n1,2\n", "-f", "tsv")
@@ -67,6 +68,7 @@ describe("sediment produce", function()
     end)
 
     it("warns about a quoted field that spans rows", function()
+      assert(topic:append("k", "v")) -- The topic then saves no types.
       local input = 'k\tv\n1\t"a\n2\tb\n3\tc"\n'
       reports(0, "line 2: a quoted field spans 3 lines", "a.tsv", input)
       reports(0, "--quote none", "a.csv", (input:gsub("\t", ",")))
@@ -96,10 +98,11 @@ describe("sediment produce", function()
     reports(0, "one name short", "a.tsv", "v\tw\na\t1\t2\nb\t3\t4\n")
     reports(1, "this row has 3", "a.csv", "id,price\n1,2,50\n2,3,10\n")
     reports(1, "this row has 3", "a.tsv", "a\tb\n1\t2\t3\n4\t5\n", "-ka")
-    reports(0, "line 2: using this line as the header", "a.csv", ",Title\nid,v\na,1\nb,2\n")
+    reports(0, "line 2: this line is read as the header", "a.csv", ",Title\nid,v\na,1\nb,2\n")
   end)
 
   it("reads unnamed last columns", function()
+    assert(topic:append("k", "v")) -- The topic then saves no types.
     local input = "a,b,,\n1,2,,\n3,4,x,y\n5,6\n7,8,z\n"
     for name, text in pairs { ["a.csv"] = input, ["a.tsv"] = input:gsub(",", "\t") } do
       loads('nil={"a":"1","b":"2"} nil={"a":"3","b":"4","column3":"x","column4":"y"} '
@@ -112,15 +115,14 @@ describe("sediment produce", function()
     reports(1, "has 2 fields, but this row has 1", "a.csv", "a,b,\n1\n")
   end)
 
-  it("warns about a row with a surplus empty field, unless the header has it too", function()
+  it("warns of a surplus empty field, unless all rows or the header have it", function()
     local function load(line, input)
-      return reports(0, ("line %d: ignoring empty fields"):format(line), "a.csv", input, "-kk",
-        "--value=v")
+      return reports(0, ("line %d: this row has"):format(line), "a.csv", input, "-kk", "--value=v")
     end
     assert.equal("1=a 2=b", load(3, "k,v,w\n1,a,\n2,b,c,\n"))
     assert.equal("1=a 2=c", load(2, "k\tv\tw\n1\ta\tb\t\n2\tc\t\n"))
     assert.equal("1=a 2=b", load(3, "k,v,w,\n1,a,,\n2,b,c,,\n"))
-    assert.equal("1=a 2=b", load(2, "k,v\n1,a,\n2,b,\n"))
+    loads("1=a 2=b", "a.csv", "k,v\n1,a,\n2,b,\n", "-kk", "--value=v")
     loads("1=a 2=b", "a.csv", "k,v,,\n1,a,,\n2,b\n", "-kk", "--value=v")
   end)
 
@@ -209,7 +211,6 @@ describe("sediment produce", function()
   end)
 
   it("warns if keys will replace each other or be deleted early", function()
-    reports(0, "only the last --key", "a.csv", "room,day\n1,2", "-kroom", "-kday")
     reports(0, "a spreadsheet has rounded", "a.csv", "id\n1.23457E+18", "-kid")
     assert(topic:alter { retention_ms = "7d" })
     reports(0, "deleted before their ttl ends", "a", "v", "-kk", "--ttl=30d")

@@ -59,31 +59,13 @@ describe("sediment produce", function()
     end)
   end)
 
-  it("warns if lines look like CSV with the columns of --key", function()
-    local input = "a,b,c\n1,2,3\n"
-    for _, key in ipairs { "a", "a,b" } do
-      local warning = "every line gets the key '%s'"
-      has(warning:format(key), produce("t", "export", input, "--key", key))
-    end
-    lacks("warning", produce("t", "export", input, "--key=a,z"))
-    lacks("warning", produce("t", "export", input, "--key=a,b", "--format=lines"))
-  end)
-
-  describe("with --null", function()
-    local WARNING = 'line 3: --null also stores the quoted text "NA" as null'
-
-    it("warns if it blanks quoted text, with or without a bare marker in the input", function()
-      has(WARNING, produce("t", "a.csv", 'k,c\na,NA\nb,"NA"\n', "-kk", "--null=NA"))
-      has(WARNING, produce("t", "a.csv", 'k,c\na,"DE"\nb,"NA"\n', "-kk", "--null=NA"))
+  it("keeps a quoted marker of --null as text, unless the option has the quotes too", function()
+    local function last_value(...)
+      produce("t", "a.csv", 'k,c\na,NA\nb,"NA"\n', "-kk", ...)
       local topic = assert(store:topic "t")
-      local from = topic:latest() - 1
-      assert.equal('{"k":"b","c":null}', select(3, topic:records { from = from }()))
-    end)
-
-    it("does not warn of a bare marker, empty text or a typed column", function()
-      lacks("warning", produce("t", "a.csv", '"k","c"\n"a",""\n', "-kk", "--null="))
-      lacks("warning", produce("t", "a.csv", 'k,c\n"a",NA\n', "-kk", "--null=NA"))
-      lacks("warning", produce("t", "a.csv", 'k,n\na,"NA"\n', "-kk", "--null=NA", "--numbers=n"))
-    end)
+      return topic:record(topic:latest() - 1).value
+    end
+    assert.equal('{"k":"b","c":"NA"}', last_value "--null=NA")
+    assert.equal('{"k":"b","c":null}', last_value("--null=NA", '--null="NA"'))
   end)
 end)

@@ -69,7 +69,7 @@ describe("sediment produce", function()
       "Users;\n;\n" .. clean:gsub(",", ";") .. "\n;\n",
     } do
       assert.equal(
-        'nil={"id":"1","name":"Ana"} nil={"id":"2","name":"Rui"}',
+        'nil={"id":1,"name":"Ana"} nil={"id":2,"name":"Rui"}',
         (produce(input, "-f", "csv"))
       )
     end
@@ -81,13 +81,15 @@ describe("sediment produce", function()
     assert.equal(86400000, support.contents(topic)[7].timestamp)
   end)
 
-  it("warns when rows with fields are read as lines", function()
-    local function stderr(...) return (select(2, produce(...))) end
-    assert.matches("pass %-%-format csv", stderr('"ID"\tname\r\n1\tAna\r\n', "--key", "id"))
-    assert.matches("pass %-%-format json", stderr('[\n{"id": 1}]', "--key", "id"))
-    assert.not_matches("warning", stderr("id,name\n", "--key", "id", "-f", "lines"))
-    assert.not_matches("warning", stderr("valid,idle\n", "--key", "id"))
-    assert.not_matches("warning", stderr("on\n", "--key", "on"))
+  it("fails when rows with fields are read as lines", function()
+    fails("pass --format csv", '"ID"\tname\r\n1\tAna\r\n', "--key", "id")
+    fails("pass --format json", '[\n{"id": 1}]', "--key", "id")
+    fails("pass --format csv", "a,b,c\n1,2,3\n", "--key=a,b")
+    assert.equal(0, topic:latest())
+    assert.equal("id=id,name", (produce("id,name\n", "--key", "id", "-f", "lines")))
+    assert.equal("id=valid,idle", (produce("valid,idle\n", "--key", "id")))
+    assert.equal("on=on", (produce("on\n", "--key", "on")))
+    assert.equal(2, select(3, produce("a\n", "-ka", "-kb")))
   end)
 
   it("treats lines alike with and without a header", function()
@@ -236,6 +238,7 @@ describe("sediment produce", function()
   end)
 
   it("finds the same header in a pipe as in a file", function()
+    assert(topic:append("k", "v")) -- The topic then saves no types.
     for _, input in ipairs {
       "Title\nSubtitle\nk,v\n1,2\n",
       "Year,2024\n\nBy,me\n\na,b,c,d\n1,2,3,4\n",

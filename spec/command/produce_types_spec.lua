@@ -42,10 +42,10 @@ describe("sediment produce", function()
 
   it("types the named columns and keeps their digits", function()
     loads('9007199254740993={"k":9007199254740993,"z":"01","n":14.10,"b":true} '
-      .. '2={"k":2,"z":null,"n":-0.5,"b":null} 3={"k":3,"z":"","n":null,"b":false}',
+      .. '2={"k":2,"z":null,"n":-0.5} 3={"k":3,"z":"","n":null,"b":false}',
       "k,z,n,b,\n9007199254740993,01,14.10,Yes,\n2,NA,-.5,,\n3,,NA,0,\n",
       "-kk", "--numbers=k,n", "--booleans=b", "--null=NA")
-    loads('a={"k":"a","n":null}', "k,n,\na,,\n", "-kk", "--null", "")
+    loads('a={"k":"a","n":null}', "k,n,\na,,\n", "-kk", "--text=k", "--null", "")
     reports(1, "needs a key", "k\nNA\n", "-kk", "--null=NA")
   end)
 
@@ -70,9 +70,8 @@ describe("sediment produce", function()
 
   it("rejects options that cannot apply", function()
     reports(1, "no field 'x'", "k\n1", "-kk", "--numbers=k,x")
-    reports(1, "both", "k\n1", "-kk", "--numbers=k", "--booleans=k")
+    reports(1, "two types", "k\n1", "-kk", "--numbers=k", "--booleans=k")
     reports(2, "requires --format csv", '{"k":1}', "-kk", "--numbers=k")
-    reports(2, "requires --numbers", "k\n1", "-kk", "--decimal-mark=,")
     reports(2, "--value", "k\n1", "-kk", "--numbers=k", "--value=k")
     reports(1, "--key-format", "a,b\n1,2", "-ka,b", "--key-format=int32")
   end)
@@ -91,40 +90,93 @@ describe("sediment produce", function()
     end
   end)
 
-  it("warns if all of a column's fractions may be thousands", function()
-    local input = "k,a,b,c\nx,25.000,0.125,1.200\ny,7,1.200,3.400"
-    reports(0, "every fraction in a,c may be thousands", input, "-kk", "--numbers=a,b,c")
+  it("doubts a column in which all fractions may be thousands", function()
+    local input, doubt = "k,a\nx,25.000\ny,7", "line 2: column 'a': the point in 25.000 may"
+    assert.equal("", reports(1, doubt, input, "-kk"))
+    reports(0, doubt, input, "-kk", "--numbers=a", "--text=k")
   end)
 
   it("warns about a numeric key that a join would miss", function()
     reports(0, "1e3 is stored as written", "k\n1e3", "-kk", "--numbers=k")
   end)
 
-  it("names the columns that have only numbers", function()
-    local input = 'k,z,n,n net,e\na,01,1,.5,\n'
-    reports(0, "--numbers 'n,n net'\n", input, "-kk")
-    loads('a={"k":"a","z":"01","n":1,"n net":0.5,"e":""}', input, "-kk", "--numbers=n,n net")
-    reports(0, "--decimal-mark and --numbers a,b\n", "k;a;b\nx;1.200;1,5", "-kk")
-    reports(0, "first 1000 rows", "k\n" .. ("1\n"):rep(1000) .. "x", "-kk")
+  describe("with a topic that has never had a record", function()
+    -- Returns the last record's value and stderr.
+    local function pipe(input, ...)
+      commands.write(input, "piped")
+      local command =
+        scripts.sediment_command(directory, "produce", "t", "--store=store", "-fcsv", "-kk", ...)
+      local said = scripts.shell(("cat '%s/piped' | (%s) 2>&1"):format(directory, command))
+      return topic:latest() > 0 and topic:record(topic:latest() - 1).value or nil, said
+    end
+
+    it("types a file by all its rows, and keeps the types for files and pipes", function()
+      local input = "k,n,paid,zip\na,1,false,5\nb,2.5,TRUE,05\n"
+      reports(0, "numbers: n; booleans: paid; text: k, zip\n", input, "-kk")
+      loads('c={"k":"c","n":3,"paid":true,"zip":"7"}', "k,n,paid,zip\nc,3,true,7\n", "-kk")
+      assert.equal('{"k":"d","n":4,"paid":false,"zip":"8"}', (pipe "k,n,paid,zip\nd,4,false,8\n"))
+      reports(1, "pass --text n", "k,n\ne,none\n", "-kk")
+      assert.equal("string", topic:config().format)
+    end)
+
+    it("asks once for the types of a pipe whose first row has a number or a flag", function()
+      local input = "k,n,paid,zip,at\n1,5,false,7,1790000000000\n"
+      local value, said = pipe(input, "--timestamp=at")
+      assert.is_nil(value)
+      assert.matches("line 2: .*pass %-%-numbers n,zip %-%-booleans paid, or .* %-%-text", said)
+      assert.matches("pass %-%-numbers zip,n,", (select(2, pipe(input, "--numbers=n",
+        "--booleans=paid", "--timestamp=at"))))
+      local row = '{"k":"1","n":5,"paid":false,"zip":"7","at":"1790000000000"}'
+      assert.equal(row, (pipe(input, "--timestamp=at", "--numbers=n", "--booleans=paid",
+        "--text=zip")))
+      assert.equal(row, (pipe(input)))
+      assert.equal(2, topic:latest())
+    end)
+
+    it("keeps a column as text that a pipe has stored so", function()
+      assert.equal('{"k":"b","v":"5"}', (pipe "k,v\na,x\nb,5\n"))
+      loads('c={"k":"c","v":"6"}', "k,v\nc,6\n", "-kk")
+    end)
+
+    it("forgets the types of a run that has appended nothing", function()
+      reports(1, "needs a key", "k,v\n,5\n", "-kk")
+      loads('a={"k":"a","v":"x"}', "k,v\na,x\n", "-kk")
+    end)
   end)
 
-  it("names the columns that have only true and false", function()
-    local input = "k,n,paid,note\na,1,false,true\nb,2,TRUE,so\nc,3,,false"
-    reports(0, "only numbers or booleans are stored as text", input, "-kk")
-    reports(0, "with --numbers n --booleans paid\n", input, "-kk")
-    reports(0, "only booleans are stored as text", "k,is paid\na,false", "-kk")
-    reports(0, "with --booleans 'is paid'\n", "k,is paid\na,false", "-kk")
+  it("lets the options decide in a topic that has records but no saved types", function()
+    loads('a={"k":"a","n":1}', '{"k":"a","n":1}', "-kk")
+    local input = "k,n,b\nb,2,NA\n"
+    loads('b={"k":"b","n":2,"b":null}', input, "-kk", "--numbers=n", "--booleans=b", "--null=NA")
+    loads('b={"k":"b","n":"2","b":"NA"}', input, "-kk")
+  end)
+
+  it("takes --columns, and makes a tuple of a repeated --key", function()
+    loads('[7,1]={"a":7,"b":1} [7,2]={"a":7,"b":2}', "7,1\n7,2\n", "--columns=a,b", "-ka", "-kb")
+  end)
+
+  it("writes in the formats that the topic declares, but appends a dump as it is", function()
+    local sums = assert(store:topic("sums", { format = "int64", key_format = "int32" }))
+    commands.write("k,v\n5,1200\n", "a.csv")
+    support.succeeded(scripts.sediment(directory, "produce", "sums", "a.csv", "-kk", "--value=v",
+      "--store=store"))
+    local dump = scripts.sediment(directory, "cat", "sums", "--json", "--store=store")
+    commands.write(dump, "a.json")
+    support.succeeded(scripts.sediment(directory, "produce", "sums", "a.json", "--store=store"))
+    for offset = 0, 1 do
+      assert.same({ "5", 1200 }, { sums:record(offset).key, sums:record(offset).value })
+    end
   end)
 
   describe("with a key of several columns", function()
     it("writes the same tuples from CSV and JSON", function()
-      loads('[1,"2"]=x', "a,b,v\n1,2,x", "-ka,b", "--numbers=a", "--value=v")
+      loads('[1,"2"]=x', "a,b,v\n1,2,x", "-ka,b", "--text=b", "--value=v")
       loads('[1,"2"]=y', '{"a":1,"u":{"b":"2"},"v":"y"}', "-ka,u.b", "--value=v")
       loads('[1,"2"]=1', "a,b\n1,2", "-ka,b", "--numbers=a", "--value=a", "--key-format=tuple")
     end)
 
     it("finds the header below a title", function()
-      reports(0, "skipping the title", "My,own,title\na,b,v\n1,2,x", "-ka,b")
+      loads('[1,2]={"a":1,"b":2,"v":"x"}', "My,own,title\na,b,v\n1,2,x", "-ka,b")
     end)
 
     it("prefers a column whose name has the comma", function()

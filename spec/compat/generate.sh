@@ -58,3 +58,4 @@ generate "bookkeeping-$version" write_amounts closed
 [ "$version" -le 5 ] || generate "standby-$version" write_standby closed
 [ "$version" -le 5 ] || generate "formats-$version" write_formats closed
 [ "$version" -le 5 ] || generate "origins-$version" write_origins closed
+[ "$version" -le 5 ] || generate "loaded-$version" write_loaded closed

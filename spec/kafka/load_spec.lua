@@ -1,5 +1,6 @@
 -- sediment load on a cluster.
 local disk = require "disk"
+local producers = require "kafka.producers"
 local real = require "kafka.real"
 local scripts = require "scripts"
 local support = require "support"
@@ -28,5 +29,39 @@ describe("sediment load on a cluster", function()
     assert.matches("39 unchanged", load(4, 42))
     local rows = assert(store:table(name, { format = "json" }))
     assert.same({ 39, 42, 46 }, { rows:count(), rows:get("k20").n, store:topic(name):latest() })
+  end)
+
+  -- Returns stdout and stderr.
+  local function run(directory, command, name, text, ...)
+    disk.write(directory .. "f.csv", text)
+    local line =
+      scripts.sediment_command(directory, command, name, "f.csv", "--store", real.PATH, ...)
+    return scripts.shell(("export XDG_STATE_HOME='%s'; (%s) 2>&1"):format(directory, line))
+  end
+
+  it("takes the types from the stored rows, and needs the key each time", function()
+    local directory, name = support.foreign(), real.fresh "load"
+    run(directory, "load", name, "id,n,zip\na,1,01\n", "--key=id")
+    assert.matches("pass either %-%-key", run(directory, "load", name, "id,n,zip\na,1,01\n"))
+    assert.matches("1 changed", run(directory, "load", name, "id,n,zip\na,2,11\n", "--key=id"))
+    assert.equal('{"id":"a","n":2,"zip":"11"}', (assert(real.open():table(name)):get "a"))
+  end)
+
+  it("makes produce ask for types that the next run would not know", function()
+    local directory, name = support.foreign(), real.fresh "load"
+    local topic = assert(real.open():topic(name, {}))
+    assert.matches("pass %-%-numbers n,", run(directory, "produce", name, "id,n\na,\nb,1\n"))
+    assert.equal(0, topic:latest())
+    assert.matches("1 record appended", run(directory, "produce", name, "n\n1\n", "--numbers=n"))
+  end)
+
+  it("fails while an open transaction hides committed rows", function()
+    local directory, name, file = support.foreign(), real.fresh "load", "id,n\na,1\nb,2\n"
+    run(directory, "load", name, file, "--key=id")
+    local topic = assert(real.open():topic(name))
+    producers.leave_open(topic, name, real.fresh "id")
+    assert(topic:append("b", '{"id":"b","n":9}'))
+    local said = run(directory, "load", name, file, "--key=id")
+    assert.matches("an open transaction hides .*nothing was changed", said)
   end)
 end)

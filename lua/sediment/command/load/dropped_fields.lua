@@ -15,6 +15,9 @@ local REFUSED = "every row of the table has the %s '%s', but no row of %s has. I
 local function fields_of(value) return core.json_object(value) or {} end
 
 local function remove_fields_of_file(candidates, rows)
+  for name, kind in pairs(rows.types or {}) do
+    if kind:find "booleans" then candidates[name] = nil end -- Its empty fields are left out.
+  end
   for _, value, row in rows.spool:entries() do
     if not rows.keys:is_replaced(row) then
       for name in pairs(fields_of(value)) do candidates[name] = nil end

@@ -1,0 +1,96 @@
+#include "lua/rows/spelling.h"
+
+#include <string.h>
+
+#include "serde/json_scan.h"
+
+enum { WHOLE_DIGITS_MAX = 15, GROUP_DIGITS = 3 };
+
+/* The parts of a number, each of which ends where the next begins. All but one may be empty. */
+typedef struct number {
+  const char *whole, *mark, *exponent, *end;
+} number;
+
+/* Skips an exponent of up to 299, which a double can hold. Any other text is not skipped. */
+static const char *skip_exponent(const char *p) {
+  if (*p != 'e' && *p != 'E') return p;
+  const char *digits = p[1] == '+' || p[1] == '-' ? p + 2 : p + 1, *end = sdm_skip_digits(digits);
+  ptrdiff_t count = end - digits;
+  bool is_in_range = count == 1 || count == 2 || (count == 3 && *digits <= '2');
+  return is_in_range ? end : p;
+}
+
+static bool parse_number(sdml_field field, char mark, number *n) {
+  n->whole = *field.text == '-' ? field.text + 1 : field.text;
+  n->mark = sdm_skip_digits(n->whole);
+  n->end = field.text + field.size;
+  bool has_fraction = *n->mark == (mark ? mark : '.');
+  n->exponent = has_fraction ? sdm_skip_digits(n->mark + 1) : n->mark;
+  bool has_leading_zero = *n->whole == '0' && n->mark > n->whole + 1;
+  bool lacks_digits = has_fraction ? n->exponent == n->mark + 1 : n->mark == n->whole;
+  return !has_leading_zero && !lacks_digits && skip_exponent(n->exponent) == n->end;
+}
+
+static bool may_be_thousands(const number *n) {
+  ptrdiff_t whole_digits = n->mark - n->whole;
+  if (whole_digits < 1 || whole_digits > GROUP_DIGITS || *n->whole == '0') return false;
+  return n->exponent == n->end && n->end - n->mark == 1 + GROUP_DIGITS;
+}
+
+static unsigned look_of_number(const number *n, char mark) {
+  bool may_be_code = n->exponent < n->end || n->mark - n->whole > WHOLE_DIGITS_MAX;
+  unsigned code = may_be_code ? SDML_LOOK_TEXT : 0;
+  if (n->mark == n->exponent) return code | SDML_LOOK_INTEGER;
+  if (mark || !may_be_thousands(n)) return code | SDML_LOOK_FRACTION;
+  bool is_round = n->end[-1] == '0' && n->end[-2] == '0';
+  return SDML_LOOK_THOUSANDS | (is_round ? SDML_LOOK_ROUND_THOUSANDS : 0);
+}
+
+static bool has_decimal_comma(sdml_field field) {
+  const char *whole = *field.text == '-' ? field.text + 1 : field.text;
+  const char *comma = whole + strspn(whole, "0123456789.");
+  if (*comma != ',') return false;
+  const char *end = sdm_skip_digits(comma + 1);
+  return end > comma + 1 && end == field.text + field.size;
+}
+
+/* Ignores the letter case of ASCII, whatever the locale is. */
+static bool is_word(sdml_field field, const char *word) {
+  if (field.size != strlen(word)) return false;
+  for (size_t i = 0; i < field.size; i++) {
+    char c = field.text[i];
+    if ((c >= 'A' && c <= 'Z' ? c - 'A' + 'a' : c) != word[i]) return false;
+  }
+  return true;
+}
+
+unsigned sdml_look_of(sdml_field field, char mark) {
+  number n;
+  if (parse_number(field, mark, &n)) return look_of_number(&n, mark);
+  if (is_word(field, "true") || is_word(field, "false")) return SDML_LOOK_TRUE_OR_FALSE;
+  if (field.size == 1 && *field.text == 't') return SDML_LOOK_T;
+  if (field.size == 1 && *field.text == 'f') return SDML_LOOK_F;
+  return !mark && has_decimal_comma(field) ? SDML_LOOK_DECIMAL_COMMA : SDML_LOOK_TEXT;
+}
+
+char *sdml_put_number(char *out, sdml_field field, char mark, unsigned *look) {
+  number n;
+  if (!parse_number(field, mark, &n)) return NULL;
+  *look = look_of_number(&n, mark);
+  if (n.mark == n.exponent) return mempcpy(out, field.text, field.size);
+  out = mempcpy(out, field.text, (size_t)(n.mark - field.text));
+  if (n.mark == n.whole) *out++ = '0';
+  *out++ = '.';
+  return mempcpy(out, n.mark + 1, (size_t)(n.end - n.mark - 1));
+}
+
+const char *sdml_boolean_of(sdml_field field) {
+  static const char *const SPELLINGS[][2] = {
+      {"true", "false"}, {"t", "f"}, {"yes", "no"}, {"y", "n"}, {"1", "0"},
+  };
+  for (size_t i = 0; i < sizeof SPELLINGS / sizeof *SPELLINGS; i++) {
+    if (is_word(field, SPELLINGS[i][0])) return "true";
+    if (is_word(field, SPELLINGS[i][1])) return "false";
+  }
+  return NULL;
+}
