@@ -12,7 +12,7 @@ local raised = support.raised
 local function json_topic(config)
   config = config or {}
   config.format = "json"
-  return contract.topic(config)
+  return contract.topic(config, { transactional_id = contract.fresh "id" })
 end
 
 local function values(topic, options)

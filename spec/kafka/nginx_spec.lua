@@ -32,11 +32,11 @@ describe("resty.sediment over a cluster", function()
 
   it("applies a format to the handle, and to what its store opens afterwards", function()
     local init = [[init_by_lua_block {
-      store = require("resty.sediment").open(%q)
+      store = require("resty.sediment").open(%q, { transactional_id = %q, state_dir = %q })
       topic = store:topic(%q, { format = "json", cleanup_policy = "compact" })
       rows = store:kv %q
     }]]
-    nginx = workers.serve { http = init:format(PATH, workers.name, workers.name) }
+    nginx = workers.serve { http = init:format(PATH, fresh(), "%(folder)/state", workers.name, workers.name) }
     assert.equal("1234", run [[
       assert(topic:append("a", { 1 }) and topic:append_async("b", { 2 }):wait())
       assert(topic:append_batch { { key = "c", value = { 3 } } })

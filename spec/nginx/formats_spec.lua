@@ -5,7 +5,7 @@ local support = require "support"
 local INIT = [[init_by_lua_block {
   store = assert(require("resty.sediment").open(%q))
   handles = { new = store:topic("new", { format = "json" }), plain = store:topic("plain", {}) }
-  for name in ("append sync async batch tx records record latest"):gmatch "%%S+" do
+  for name in ("append sync async batch tx records record latest bytes"):gmatch "%%S+" do
     handles[name] = store:topic "t"
   end
   rows = store:kv "t"
@@ -24,12 +24,14 @@ local SERVER = [[
     ngx.print(" ", h.record:record(1).value[1], " ", rows:get "k"[1], " ",
       store:topic "new":record(0).value[1], " ", h.plain:record(0).value, " ",
       store:topic "t":record(1, 0, { format = "string" }).value)
+    ngx.print(" ", (select(3, h.bytes:records { from = 2, format = "string" }())))
   } }
   location /follow { content_by_lua_block {
     ngx.timer.at(0.01, function() assert(handles.append:append("k", { 7 })) end)
     for _, _, value in handles.records:records { from = 6, follow = true, limit = 1 } do
       ngx.print(value[1])
     end
+    ngx.print((select(3, handles.plain:records { follow = true, format = "hex" }())))
   } }]]
 
 describe("a declared format in nginx", function()
@@ -43,8 +45,8 @@ describe("a declared format in nginx", function()
   it("applies from the first use of a handle of init_by_lua*", function()
     local path = support.begin { format = "json", cleanup_policy = "compact" }
     nginx = server.start { workers = 1, http = INIT:format(path), server = SERVER }
-    assert.equal("12345 1 5 6 text [1]", nginx:get "/first")
-    assert.equal("7", nginx:get "/follow")
+    assert.equal("12345 1 5 6 text [1] [2]", nginx:get "/first")
+    assert.equal("774657874", nginx:get "/follow")
     assert.equal("", nginx:errors())
   end)
 end)
