@@ -14,7 +14,12 @@
 
 ---@alias sediment.outcome "committed"|"partial" what a failed write has left in the log
 
----@class sediment.append_options
+--- They override what the topic declares. An append takes them only if it declares a format.
+---@class sediment.format_options
+---@field format? string a named format of the values; "string" stands for the bytes
+---@field key_format? string the same for the keys
+
+---@class sediment.append_options: sediment.format_options
 ---@field ttl? sediment.ttl tables hide the key after this time
 ---@field delay? sediment.delay a queue delivers the record only after this time
 ---@field timestamp? integer milliseconds since the epoch; default: the store's clock; -1: none
@@ -25,12 +30,12 @@
 ---@class sediment.batch_record
 ---@field ttl? sediment.ttl
 ---@field delay? sediment.delay
----@field key? string|number
----@field value? string|number
+---@field key? any
+---@field value? any
 ---@field timestamp? integer
 ---@field headers? sediment.given_headers
 
----@class sediment.batch_options
+---@class sediment.batch_options: sediment.format_options
 ---@field partition? integer without it, all keys must map to the same one
 ---@field sync? boolean
 ---@field ttl? sediment.ttl for each record that has none of its own

@@ -4,7 +4,7 @@
 ---@class sediment.store
 local store = {}
 
----@class sediment.queue_options
+---@class sediment.queue_options: sediment.format_options
 ---@field group string each group gets every record
 ---@field lease_ms? integer|string until an unfinished task is offered again; default 30 s
 ---@field attempts? integer deliveries before a record becomes a dead letter; default 20
