@@ -96,7 +96,7 @@ mirror:close()
 -- 3. Look rows up by country.
 
 local customers = assert(store:table("customers", {
-  decode = function(value) return assert(cjson.decode(value)) end,
+  format = "json",
   index = { by_country = function(row) return field(row, "country") end },
   snapshot = true, schema = "customers 2",
 }))

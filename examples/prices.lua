@@ -5,7 +5,8 @@ local here = arg[0]:match "^(.*/)" or "./"
 local store = assert(require("sediment").open(arg[1] or here .. "data/rates-store"))
 
 assert(store:topic "rates", "run examples/rates.lua first")
-local prices = assert(store:kv("prices", { format = "json" }))
+assert(store:topic("prices", { cleanup_policy = "compact", format = "json" }))
+local prices = assert(store:kv "prices")
 assert(prices:put("coffee", { amount = 12, currency = "USD" }))
 assert(prices:put("jam", { amount = 10, currency = "GBP" }))
 assert(prices:put("tea", { amount = 900, currency = "JPY" }))
@@ -18,7 +19,7 @@ local function in_euros(price, view)
 end
 
 local job = assert(store:job {
-  group = "prices", format = { prices = "json" },
+  group = "prices",
   schema = 1, -- A script that is not a file of its own needs a new one after each edit.
   views = { cheapest = { from = "prices", with = { "rates" }, index = in_euros } },
 })

@@ -1,5 +1,4 @@
 -- shipping.lua: every worker logs its requests, and one of them runs the job.
-local json = require "cjson"
 local sediment = require "resty.sediment"
 
 local shipping = {}
@@ -11,18 +10,18 @@ local requests
 
 function shipping.start()
   requests = assert(store:topic("requests", {
-    retention_ms = "1h", retention_groups = { "ship" }, retention_bytes = "10GiB",
-    segment_bytes = "64MiB",
+    format = "json", retention_ms = "1h", retention_groups = { "ship" },
+    retention_bytes = "10GiB", segment_bytes = "64MiB",
   }))
   assert(store:job(script))
 end
 
--- A client can send bytes that are not UTF-8, for which a receiver may reject the whole batch.
+-- A client can send bytes that are not UTF-8, which JSON cannot hold.
 local function escape_byte(byte) return ("%%%02X"):format(byte:byte()) end
 
 function shipping.log()
   local var = ngx.var
-  local offset, message = requests:append(nil, json.encode {
+  local offset, message = requests:append(nil, {
     id = var.request_id, time = var.time_iso8601, client = var.remote_addr, status = ngx.status,
     method = var.request_method, uri = (var.request_uri or ""):gsub("[\128-\255]", escape_byte),
     seconds = tonumber(var.request_time),

@@ -26,6 +26,7 @@ end
 
 return {
   group = "ship", topics = { "requests" },
+  format = "string", -- The entries are sent as they are stored.
   batch = { max = 500, max_bytes = "1MiB", wait_ms = "1s" },
   init = function(state, store) state.store = store end,
   on_batch = function(records, state)

@@ -3,7 +3,8 @@ local traffic = {}
 
 local store = assert(require("resty.sediment").open(ngx.config.prefix() .. "store"))
 local hits = assert(store:topic("hits", { retention_ms = "1d", retention_groups = { "traffic" } }))
-local totals = assert(store:kv("totals", { format = "json" }))
+assert(store:topic("totals", { cleanup_policy = "compact", format = "json" }))
+local totals = assert(store:kv "totals")
 
 -- The job's writes commit together with its position in the log.
 local function add(db, url, count, is_late)
@@ -18,7 +19,7 @@ end
 local function increment(count) return (count or 0) + 1 end
 
 traffic.job = assert(store:job {
-  group = "traffic", topics = { "hits" }, tables = { totals = { format = "json" } },
+  group = "traffic", topics = { "hits" }, tables = { totals = {} },
   windows = {
     ["traffic-windows"] = {
       size_ms = "5s", grace_ms = "2s", idle_ms = "1s",

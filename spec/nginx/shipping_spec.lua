@@ -83,7 +83,7 @@ describe("the guide to shipping logs", function()
 
   local function ids_in(name)
     local ids = {}
-    for _, _, value in store():topic(name):records() do
+    for _, _, value in store():topic(name):records { format = "string" } do
       ids[#ids + 1] = value:match '"id":"(%x+)"'
     end
     return ids
@@ -171,8 +171,8 @@ describe("the guide to shipping logs", function()
     local topic = store():topic "requests"
     await("the entry", function() return topic:latest() > 0 end)
     local statuses = {}
-    for _, _, value in topic:records() do statuses[#statuses + 1] = value:match '"status":(%d+)' end
-    assert.same({ "400" }, statuses)
+    for _, _, entry in topic:records() do statuses[#statuses + 1] = entry.status end
+    assert.same({ 400 }, statuses)
   end)
 
   it("keeps shipping after a reload with a broken script, in new workers too", function()

@@ -26,7 +26,7 @@ describe("the tutorial", function()
     local directory = scripts.directory()
     finally(function() scripts.remove(directory) end)
     local kind = rawget(_G, "jit") and "luajit" or _VERSION:match "%d%.%d"
-    assert.equal("39 commands of the tutorial printed what it shows\n",
+    assert.equal("40 commands of the tutorial printed what it shows\n",
       scripts.shell(FOLLOW:format(scripts.quote(directory), disk.lua(), kind)))
   end)
 end)

@@ -122,7 +122,7 @@ describe("docs/recipes.md", function()
 
   local function load_shop()
     for _, name in ipairs { "customers", "orders" } do
-      assert(open("store"):topic(name, { cleanup_policy = "compact" }))
+      assert(open("store"):topic(name, { cleanup_policy = "compact", format = "json" }))
     end
     change("orders", "c", '{"id":7,"customer_id":1,"item":"tea"}')
     change("orders", "c", '{"id":8,"customer_id":2,"item":"jam"}')
@@ -162,7 +162,7 @@ describe("docs/recipes.md", function()
     local http = (before .. after):gsub("listen [%d.:]+", "listen unix:%%(folder)/8080")
     nginx = server.start { workers = 2, init_worker = init:sub(2, -2), http = http }
     nginx.socket = nginx.folder .. "/8080"
-    assert.same({ customer = "Ann", item = "tea" }, require("cjson").decode(nginx:get "/orders/7"))
+    assert.equal("tea for Ann\n", nginx:get "/orders/7")
     assert.equal(404, nginx:status "/orders/8")
     assert.equal("", nginx:errors())
   end)

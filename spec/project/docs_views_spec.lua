@@ -27,6 +27,7 @@ describe("the manual's steps to erase a key from views", function()
     disk.write(directory .. "/teams.lua", manual.blocks("docs/views.md", "lua")[1].code)
     disk.write(directory .. "/host.lua", HOST)
     shell [[sediment put players bo '{"team":"red","points":1}']]
+    shell "sediment topics players --set format=json"
     for _, n in ipairs { "5", '"hidden-points"' } do
       shell(([[sediment put players hidden-key '{"team":"hidden-team","points":%s}']]):format(n))
       assert.equal(0, select(2, scripts.run(directory, "host.lua")))
