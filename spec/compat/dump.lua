@@ -23,9 +23,11 @@ local function dump_topic(add, name, topic)
       add("config", name, config, entry.value, entry.source)
     end
   end
+  local bytes = topic:config().format and "string" -- Earlier releases lack these options.
   for p = 0, topic:partitions() - 1 do
+    local range = { partition = p, format = bytes, key_format = bytes }
     add("partition", name, p, topic:earliest(p), topic:stats().partitions[p].purge_floor)
-    for offset, key, value, timestamp, headers in topic:records { partition = p } do
+    for offset, key, value, timestamp, headers in topic:records(range) do
       add("record", name, p, offset, key, value, timestamp)
       for i, header in ipairs(headers or {}) do
         add("header", name, p, offset, i, header[1], header[2])

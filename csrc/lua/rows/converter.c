@@ -34,7 +34,7 @@ static int converter_convert(lua_State *L) {
   converter *c = luaL_checkudata(L, 1, CONVERTER);
   luaL_argcheck(L, c->is_open, 1, "the converter is closed");
   size_t left = 0;
-  char *in = (char *)(uintptr_t)luaL_optlstring(L, 2, NULL, &left);
+  char *in = (char *)luaL_optlstring(L, 2, NULL, &left); /* iconv only reads it. */
   int failure;
   luaL_Buffer text;
   luaL_buffinit(L, &text);
