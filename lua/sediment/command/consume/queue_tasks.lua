@@ -112,7 +112,7 @@ function queue_tasks.action(given)
   if not method then return false end
   return function(state)
     local _, key_format = declared.find(state.store, state.topic_name)
-    which.key = formats.encoder(key_format, "key", "usage")(which.key)
+    which.key = formats.encoder(key_format, "key", "usage")(given.key)
     ACTIONS[method](state, given, which, method)
     return 0
   end
