@@ -20,6 +20,19 @@ describe("JSON", function()
   before_each(function() store, input = jobs.begin { cleanup_policy = "compact" } end)
   after_each(jobs.cleanup)
 
+  it("gives a table's arrays the mark of OpenResty's lua-cjson, if the program uses it", function()
+    local before, resty = package.loaded.cjson, { array_mt = {} }
+    finally(function() package.loaded.cjson = before end)
+    package.loaded.cjson = resty
+    assert(input:append("k", '{"roles":[]}'))
+    for _, open in ipairs { store.table, store.kv } do
+      local rows = assert(open(store, "t", JSON))
+      assert.equal(resty.array_mt, getmetatable(rows:get("k").roles))
+      assert(rows:put("k", rows:get "k"))
+    end
+    assert.equal('{"roles":[]}', select(3, input:records { reverse = true }()))
+  end)
+
   local function drain(fields)
     fields.group, fields.format, fields.topics = "g", "json", not fields.views and { "t" } or nil
     local done, message = jobs.drain(fields)

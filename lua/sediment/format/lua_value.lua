@@ -4,7 +4,7 @@ local long_decimals = require "sediment.serde.json.long_decimals"
 local marks = require "sediment.serde.json.marks"
 local reject = require("sediment.changelog.text").reject
 
-local NULL, ARRAY = core.null, marks.array_meta
+local NULL, ARRAY = core.null, marks.cjson_array_meta() or marks.array_meta
 local WORDS = { ["true"] = true, ["false"] = false, null = NULL }
 local NOT_FINITE = { NaN = 0 / 0, Infinity = math.huge, ["-Infinity"] = -math.huge }
 local NONE = {}

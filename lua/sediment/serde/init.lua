@@ -118,7 +118,7 @@ local function compile(schema, kind)
   elseif kind == "PROTOBUF" then
     roots[1] = protobuf.compile(with_references(schema))
   end
-  codec.run = program.load(roots, marks.array_meta)
+  codec.run = program.load(roots, marks.cjson_array_meta() or marks.array_meta)
   return setmetatable(codec, Codec)
 end
 

@@ -91,14 +91,14 @@ end
 ---@param guard sediment.json.guard
 ---@return fun(text: string, key?: string, partition?: integer, offset?: integer): any
 return function(settings, guard)
-  local read, null = core.json_read, core.null
+  local read, null, array_meta = core.json_read, core.null, marks.cjson_array_meta()
   local keeps_floats, drops = settings.keeps_floats, settings.drops_nulls
   local complete = guard(function(value, _, deferred) return finish(settings, value, deferred) end)
 
   return function(text, key, partition, offset)
     local count = not math_type and small_integers.value(text) -- Only LuaJIT gains by that.
     if count then return count end
-    local value, deferred = read(text, null, nil, arrays, spellings, keeps_floats, drops)
+    local value, deferred = read(text, null, array_meta, arrays, spellings, keeps_floats, drops)
     if not deferred then return value end
     return complete(value, key, partition, offset, deferred)
   end

@@ -21,6 +21,16 @@ local marks = {
   decimals = weak(),
 }
 
+--- The metatable by which OpenResty's lua-cjson knows an array. Decoded arrays get it, or a handler
+--- that answers with `cjson.encode(row)` would turn [] into {}.
+---@return table? nil if the program does not use that library
+function marks.cjson_array_meta()
+  -- A handler in nginx may load it only after its first read.
+  if rawget(_G, "ngx") then pcall(require, "cjson") end
+  local cjson = package.loaded.cjson or package.loaded["cjson.safe"]
+  return type(cjson) == "table" and rawget(cjson, "array_mt") or nil
+end
+
 --- Notes which strings of a table stand for integers.
 ---@param t table
 ---@param digits table<any, string>
