@@ -1,6 +1,7 @@
 -- The programs of the last release that behave differently now. README.md describes a row.
 local NGINX = "nginx/examples_spec: an example for nginx "
 local LOGIN, RATE_LIMITER = "examples/nginx/login.lua", "examples/nginx/rate_limiter.lua"
+local LOADING = "docs/loading.md"
 local RECIPES_SPEC = "spec/project/docs_recipes_spec.lua"
 local TOP_TEN = "project/docs_recipes_spec: docs/recipes.md the top ten of random visits "
 local VIEWS = "project/docs_views_spec: "
@@ -86,6 +87,14 @@ return {
         old = "assert(job:wait() and job:close() and store:close())",
         new = "job:wait() assert(job:close() and store:close())",
       },
+    },
+  },
+  ["project/docs_tasks_spec: the examples of docs/loading.md"] = {
+    entry = "`load` types its columns",
+    edits = {
+      { file = LOADING, old = "users: 3 added", new = "users: text: id, team\nusers: 3 added" },
+      { file = LOADING, old = "lines: 2 added", new = "lines: text: item\nlines: 2 added" },
+      { file = LOADING, old = "goals: 3 added", new = "goals: text: player\ngoals: 3 added" },
     },
   },
   [MISTAKE .. "Names an input that does not exist"] = FAILED_EDIT,
