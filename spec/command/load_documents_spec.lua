@@ -53,6 +53,16 @@ describe("sediment load of a JSON document", function()
     refuses("another value follows", start .. '{"id":2}]} {}', "-kid", "--rows=items")
   end)
 
+  it("refuses half of a surrogate pair, unless the table will have no format", function()
+    local half, whole = '[{"id":1,"v":"\\ud83d"}]', '[{"id":1,"v":"\\ud83d\\ude00"}]'
+    refuses("line 1: value: ", half, "-kid")
+    ok(whole, "-kid")
+    refuses("surrogate", half)
+    loads.drop()
+    assert(store:kv("t"):put("1", half:sub(2, -2)))
+    assert.matches("1 unchanged", ok(half, "-kid"))
+  end)
+
   it("can be larger than any row may be", function()
     local items, padding = {}, ("x"):rep(100000)
     for i = 1, 90 do items[i] = ('{"id":%d,"padding":"%s"}'):format(i, padding) end

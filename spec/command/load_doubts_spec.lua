@@ -68,16 +68,26 @@ describe("sediment load", function()
     assert.equal('{"country":"no","2023":1,"2024":2}', rows())
   end)
 
+  it("takes a short header in quotes for R's only if the table has no other columns", function()
+    local file = '"id","team"\n"1","a","red"\n"2","b","blue"\n'
+    ok(file, "--key=id")
+    assert.matches("2 unchanged", ok(file))
+    loads.drop()
+    ok("id,team\na,red\n", "--key=id")
+    refuses("line 1: the header is one name short", file)
+  end)
+
   it("numbers repeated names", function()
     ok("id,unit,unit,unit_2,unit\na,w,x,y,z\n", "--key=id")
     assert.equal('{"id":"a","unit":"w","unit_3":"x","unit_2":"y","unit_4":"z"}', rows())
   end)
 
   it("reads a point as a decimal point if it cannot separate thousands", function()
-    ok("id;n;m\na;1.200;3.400\nb;1209.50;1\n", "--key=id")
-    assert.equal('{"id":"a","n":1.200,"m":3.400} {"id":"b","n":1209.50,"m":1}', rows())
-    assert.matches("2 unchanged", ok "id;n;m\na;1.200;3.400\nb;1209.50;1\n")
-    refuses("line 2: column 'n': the point in 1.200", "id;n;m\na;1.200;3\nb;950;1\n")
+    local file = "id;n;m\na;1.200;3.4\nb;1209.50;1\n"
+    ok(file, "--key=id")
+    assert.equal('{"id":"a","n":1.200,"m":3.4} {"id":"b","n":1209.50,"m":1}', rows())
+    assert.matches("2 unchanged", ok(file))
+    refuses("line 2: column 'n': the point in 1.200", "id;n;m\na;1.200;52.52001\nb;950;1\n")
     assert.matches("2 changed", ok "id,n,m\na,1.200,3\nb,950,1\n")
   end)
 

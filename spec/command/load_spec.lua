@@ -156,7 +156,7 @@ describe("sediment load", function()
   it("accepts JSON in which a field that was false is text", function()
     loads('{"id":"k1","error":false}\n', "--format=json")
     assert.matches("1 changed", loads('{"id":"k1","error":"late"}\n', "--format=json"))
-    loads('id,v\nk1,"{""error"":false}"\n', "--value=v", "--drop-fields")
+    loads('id,v\nk1,"{""error"":false}"\n', "--value=v", "--drop-fields", "--format=csv")
     assert.matches("1 changed", loads('id,v\nk1,"{""error"":1}"\n', "--value=v"))
   end)
 

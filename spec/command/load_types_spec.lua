@@ -103,16 +103,15 @@ describe("sediment load", function()
       assert.equal('{"id":"a"}', rows())
     end)
 
-    it("reads a file as the last one, unless the command line names a key", function()
-      local file = "a|1,5|-\n"
-      ok(file, "-kid", "--columns=id,n,m", "--delimiter=|", "--decimal-mark=,", "--null=-")
-      assert.matches("1 unchanged", ok(file))
-      assert.matches("1 changed", ok("id,n,m\na,1.5,-\n", "-kid"))
-      assert.equal('{"id":"a","n":1.5,"m":"-"}', rows())
+    it("refuses a file that lacks a column of booleans, although a row has left it out", function()
+      ok("id,on\na,true\nb,\n", "-kid")
+      refuses("the table has the field 'on'", "id\na\nb\n")
+      ok("id\na\nb\n", "--drop-fields")
+      assert.matches("2 unchanged", ok "id\na\nb\n")
     end)
 
-    it("drops the options and types of CSV for a file of JSON", function()
-      ok("id|n\na|1\n", "-kid", "--delimiter=|", "--format=csv")
+    it("discards the types of CSV for a file of JSON", function()
+      ok("id,n\na,1\n", "-kid")
       loads.file = "f.json"
       ok '{"id":"a","n":"01"}'
       loads.file = "f.csv"
@@ -175,11 +174,85 @@ describe("sediment load", function()
     end)
   end)
 
+  describe("with a column that shows no type", function()
+    it("refuses booleans with a marker of a missing value", function()
+      for _, marker in ipairs { "NA", "NULL", "\\N", "None", "-" } do
+        local file = "id,paid\na,TRUE\nb,FALSE\nc," .. marker .. "\n"
+        refuses("line 4: column 'paid' has booleans and", file, "-kid")
+        ok(file, "-kid", "--null=" .. marker)
+        assert.equal('{"id":"a","paid":true} {"id":"b","paid":false} {"id":"c"}', rows())
+        loads.drop()
+      end
+    end)
+
+    it("asks for an option once later values are numbers or booleans", function()
+      for _, case in ipairs {
+        { "f", "f", "t", "f", "booleans" },
+        { "t", "", "f", "f", "booleans" },
+        { "f", "NA", "false", "", "booleans" },
+        { "NA", "NA", "9", "10", "numbers" },
+      } do
+        local first = ("id,v\na,%s\nb,%s\n"):format(case[1], case[2])
+        local later = ("id,v\na,%s\nb,%s\n"):format(case[3], case[4])
+        ok(first, "-kid")
+        assert.equal("t: 0 added, 0 changed, 2 unchanged, 0 deleted\n", ok(first))
+        ok "id,v\na,\nb,\n"
+        refuses(("pass --%s v, or --text v"):format(case[5]), later)
+        ok(later, ("--%s=v"):format(case[5]))
+        assert.not_matches('"v":"', rows())
+        loads.drop()
+      end
+    end)
+
+    it("makes it text for good once it has other text", function()
+      ok("id,sex\na,f\n", "-kid")
+      ok "id,sex\na,m\n"
+      ok "id,sex\na,1\n"
+      assert.equal('{"id":"a","sex":"1"}', rows())
+    end)
+
+    it("keeps numbers with a marker as text, but not in silence after --null", function()
+      local file = "id,n\na,9\nb,NA\n"
+      ok(file, "-kid")
+      assert.matches("1 changed, 1 unchanged", ok "id,n\na,9\nb,10\n")
+      refuses("pass --numbers n, or --text n", file, "--null=NA")
+      ok(file, "--null=NA", "--numbers=n")
+      assert.equal('{"id":"a","n":9} {"id":"b","n":null}', rows())
+    end)
+  end)
+
+  describe("with --keep-missing", function()
+    it("refuses another type while old rows stay, unless that is accepted", function()
+      ok("id,paid,n\na,no,\n", "-kid")
+      local flag, number = "id,paid,n\nb,no,\n", "id,paid,n\nb,no,5\n"
+      refuses("column 'paid' has had text so far", flag, "--keep-missing", "--booleans=paid")
+      refuses("column 'n' has had no value so far", number, "--keep-missing")
+      ok(number, "--keep-missing", "--accept=mixed")
+      ok(number .. "a,yes,\n", "--keep-missing", "--booleans=paid")
+      assert.equal('{"id":"a","paid":true,"n":null} {"id":"b","paid":false,"n":5}', rows())
+    end)
+
+    it("refuses to type a column that is empty in rows without saved types", function()
+      fill { a = '{"id":"a","n":""}' }
+      refuses("column 'n' has had no value so far", "id,n\nb,5\n", "-kid", "--keep-missing")
+    end)
+  end)
+
   describe("into a table with rows but no saved types", function()
     it("keeps the types of the rows, and declares nothing", function()
       fill { a = '{"id":"a","n":"7","m":8,"a\\/b":"1","b":"false"}' }
       ok("id,n,m,a/b,b\na,7,8,1,false\n", "-kid")
       assert.equal('{"id":"a","n":"7","m":8,"a/b":"1","b":"false"}', (store:kv("t"):get "a"))
+    end)
+
+    it("asks for the types if all rows have been deleted", function()
+      fill { a = '{"id":"a","zip":"12345"}' }
+      assert(store:kv("t"):delete "a")
+      refuses("pass --numbers zip,", "id,zip\nb,12345\n", "-kid,zip")
+      ok("id,zip\n", "-kid")
+      refuses("pass --numbers zip, or name those columns in --text", "id,zip\nb,12345\n", "-kid")
+      ok("id,zip\nb,12345\n", "-kid", "--text=zip")
+      assert.equal('{"id":"b","zip":"12345"}', rows())
     end)
 
     it("lets the majority of all rows decide", function()

@@ -18,7 +18,7 @@ describe("sediment produce", function()
     commands.write(input, name)
     local _, stderr, status =
       scripts.sediment(directory, "produce", "t", name, "--store=store", ...)
-    for _, key, value in topic:records { from = from } do
+    for _, key, value in topic:records { from = from, format = "string" } do
       words[#words + 1] = (tuple.text(key) or key) .. "=" .. value
     end
     return table.concat(words, " "), stderr, status
@@ -60,10 +60,10 @@ describe("sediment produce", function()
     reports(1, "plus sign", "k,n\na,+2.0\n", "-kk", "--numbers=n")
   end)
 
-  it("stops at a value that does not fit", function()
+  it("appends nothing of a file with a value that does not fit", function()
     for bad in ('007 0x1F "1,5" "1,200" NaN - . 5. +1 1e999 1.2.3'):gmatch "%S+" do
       local words = reports(1, "line 3: column 'n'", "k,n\na,1\nb," .. bad, "-kk", "--numbers=n")
-      assert.equal('a={"k":"a","n":1}', words)
+      assert.equal("", words)
     end
     reports(1, "line 2: column 'b': '2'", "k,b\na,2", "-kk", "--booleans=b")
   end)
@@ -115,7 +115,7 @@ describe("sediment produce", function()
       reports(0, "numbers: n; booleans: paid; text: k, zip\n", input, "-kk")
       loads('c={"k":"c","n":3,"paid":true,"zip":"7"}', "k,n,paid,zip\nc,3,true,7\n", "-kk")
       assert.equal('{"k":"d","n":4,"paid":false,"zip":"8"}', (pipe "k,n,paid,zip\nd,4,false,8\n"))
-      reports(1, "pass --text n", "k,n\ne,none\n", "-kk")
+      assert.equal("", reports(1, "pass --text n", "k,n\ne,5\nf,05\n", "-kk"))
       assert.equal("string", topic:config().format)
     end)
 
@@ -138,6 +138,14 @@ describe("sediment produce", function()
       loads('c={"k":"c","v":"6"}', "k,v\nc,6\n", "-kk")
     end)
 
+    it("stops at the first number or flag in a column that has been empty", function()
+      local value, said = pipe "k,n,note\na,,\nb,NA,x\nc,,5\nd,9,y\n"
+      assert.equal('{"k":"c","n":"","note":"5"}', value)
+      assert.matches("line 5: column 'n' now has numbers.*pass %-%-numbers n, or %-%-text n", said)
+      assert.equal("", reports(1, "pass --numbers n, or --text n", "k,n\nd,9\n", "-kk"))
+      loads('d={"k":"d","n":9}', "k,n\nd,9\n", "-kk", "--numbers=n")
+    end)
+
     it("forgets the types of a run that has appended nothing", function()
       reports(1, "needs a key", "k,v\n,5\n", "-kk")
       loads('a={"k":"a","v":"x"}', "k,v\na,x\n", "-kk")
@@ -149,6 +157,27 @@ describe("sediment produce", function()
     local input = "k,n,b\nb,2,NA\n"
     loads('b={"k":"b","n":2,"b":null}', input, "-kk", "--numbers=n", "--booleans=b", "--null=NA")
     loads('b={"k":"b","n":"2","b":"NA"}', input, "-kk")
+    reports(0, "stored as text; to type them, pass --numbers n\n", input, "-kk")
+  end)
+
+  it("asks once for the types in a topic that has records and a declared format", function()
+    loads('a={"k":"a","n":1}', '{"k":"a","n":1}', "-kk")
+    assert(topic:alter { format = "json" })
+    local input = "k,n,b\nb,2,false\n"
+    assert.equal("", reports(1, "pass --numbers n --booleans b, or", input, "-kk"))
+    loads('b={"k":"b","n":2,"b":false}', input, "-kk", "--numbers=n", "--booleans=b")
+    loads('b={"k":"b","n":2,"b":false}', input, "-kk")
+    assert.equal("", reports(1, "surrogate", '{"k":"c","v":"\\ud83d"}', "-kk"))
+  end)
+
+  it("takes one piped line that has its key for no CSV, but waits for a second one", function()
+    local command = scripts.sediment_command(directory, "produce", "t", "--store=store", "-k17")
+    local function pipe(writer)
+      return scripts.shell(("(%s) | (%s) 2>&1"):format(writer, command))
+    end
+    assert.matches("pass %-%-format csv", pipe "echo 17,paid; sleep 0.3; echo a,b")
+    assert.matches("1 record appended", pipe "echo 17,paid; echo")
+    assert.equal("17,paid", topic:record(0).value)
   end)
 
   it("takes --columns, and makes a tuple of a repeated --key", function()
@@ -161,9 +190,10 @@ describe("sediment produce", function()
     support.succeeded(scripts.sediment(directory, "produce", "sums", "a.csv", "-kk", "--value=v",
       "--store=store"))
     local dump = scripts.sediment(directory, "cat", "sums", "--json", "--store=store")
-    commands.write(dump, "a.json")
+    local row = scripts.sediment(directory, "get", "sums", "5", "--json", "--store=store")
+    commands.write(dump .. row, "a.json")
     support.succeeded(scripts.sediment(directory, "produce", "sums", "a.json", "--store=store"))
-    for offset = 0, 1 do
+    for offset = 0, 2 do
       assert.same({ "5", 1200 }, { sums:record(offset).key, sums:record(offset).value })
     end
   end)

@@ -26,6 +26,20 @@ local function describe_fixture(archive)
     assert.same({ row, 2 }, { lines:get { 7, 1 }, (lines:count()) })
   end)
 
+  it("has undecided columns, and knows of a load with --keep-missing", function()
+    local function refusal(rows, ...)
+      disk.write(directory .. "next.csv", "id,none,t,f,na,n\n" .. rows)
+      local _, said = scripts.sediment(directory, "load", "days", "next.csv", "--store=store", ...)
+      return said
+    end
+    assert.matches("had no value", refusal("a,1,,,,\n", "--keep-missing"))
+    assert.matches("had only t", refusal "a,,f,,,\n")
+    assert.matches("had only f", refusal "a,,,t,,\n")
+    assert.matches("had only markers", refusal "a,,,,1,\n")
+    assert.matches("had numbers and markers", refusal("a,,,,,1\n", "--null=NA"))
+    assert.matches("an earlier load had %-%-keep%-missing", refusal "a,,t,f,NA,1\n")
+  end)
+
   it("has the types of a topic", function()
     local events = assert(run("produce", "events", "code,n,ok\n3,4,1\n"):topic "events")
     assert.equal('{"code":"3","n":4,"ok":true}', events:record(1).value)

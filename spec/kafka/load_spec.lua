@@ -51,6 +51,7 @@ describe("sediment load on a cluster", function()
     local directory, name = support.foreign(), real.fresh "load"
     local topic = assert(real.open():topic(name, {}))
     assert.matches("pass %-%-numbers n,", run(directory, "produce", name, "id,n\na,\nb,1\n"))
+    assert.matches("pass %-%-numbers b,", run(directory, "produce", name, "a,b\nx,1\n", "-ka,b"))
     assert.equal(0, topic:latest())
     assert.matches("1 record appended", run(directory, "produce", name, "n\n1\n", "--numbers=n"))
   end)

@@ -1,5 +1,5 @@
 /* The columns of a CSV file: what their fields look like, and each row as a JSON object.
-** command/produce/types.lua chooses the types, and columns.lua has the messages.
+** command/produce/types.lua chooses the types, and has the messages.
 **
 ** A row is passed as three arguments: its fields in UTF-8, one for each column; the set of the
 ** quoted ones, or nil if there are no null markers; and its line. */
@@ -14,8 +14,10 @@ static const char COLUMNS[] = "sediment.columns";
 enum { SELF = 1, FIELDS, QUOTED, LINE, AFTER_ROW };
 enum { SMALL = 4096, EXAMPLE_MAX = 31 };
 
-typedef enum type { TEXT, NUMBERS, BOOLEANS, NULLABLE_BOOLEANS } type;
-static const char *const TYPES[] = {"text", "numbers", "booleans", "nullable_booleans", NULL};
+/* An undecided column takes only empty fields and markers, until other text decides it. */
+typedef enum type { TEXT, UNDECIDED, NUMBERS, BOOLEANS, NULLABLE_BOOLEANS } type;
+static const char *const TYPES[] = {"text",     "undecided",         "numbers",
+                                    "booleans", "nullable_booleans", NULL};
 
 typedef struct column {
   sdml_field member; /* such as "name": */
@@ -23,7 +25,7 @@ typedef struct column {
   type type;
   unsigned looks;
 
-  /* The first field with the weightiest look so far: text, a decimal comma, or else thousands. */
+  /* The first field with the weightiest look so far: text, a marker, a decimal comma, thousands. */
   char example[EXAMPLE_MAX + 1];
   lua_Integer example_line;
 } column;
@@ -40,7 +42,7 @@ typedef struct marker {
 typedef struct columns {
   sdml_object object;
   char decimal_mark;  /* or 0 */
-  bool doubts_points; /* a number that may have thousands is rejected */
+  bool doubts_points; /* 1.200 is rejected, unless its column has had a number such as 9.50 */
   int count, marker_count;
   marker *markers;
   column items[];
@@ -129,12 +131,11 @@ static int columns_new(lua_State *L) {
   return 1;
 }
 
-/* columns:set_type(column, type). Call it after the survey, if there is one. */
+/* columns:set_type(column, type) */
 static int columns_set_type(lua_State *L) {
   columns *c = columns_check(L);
   column *item = &c->items[column_check(L, c, 2)];
   item->type = (type)luaL_checkoption(L, 3, NULL, TYPES);
-  if (item->type == NUMBERS && item->looks & SDML_LOOK_FRACTION) c->doubts_points = false;
   return 0;
 }
 
@@ -149,7 +150,8 @@ static marker *find_marker(const columns *c, sdml_field field) {
 
 static void note_look(lua_State *L, column *item, sdml_field field, unsigned look) {
   /* Those looks are ordered by weight, so a new one must exceed all that the column has had. */
-  unsigned notable = SDML_LOOK_THOUSANDS | SDML_LOOK_DECIMAL_COMMA | SDML_LOOK_TEXT;
+  unsigned notable =
+      SDML_LOOK_THOUSANDS | SDML_LOOK_DECIMAL_COMMA | SDML_LOOK_MARKER | SDML_LOOK_TEXT;
   bool is_example = (look & notable) > (item->looks & notable);
   item->looks |= look;
   if (!is_example) return;
@@ -158,8 +160,15 @@ static void note_look(lua_State *L, column *item, sdml_field field, unsigned loo
   item->example_line = lua_tointeger(L, LINE);
 }
 
-/* columns:survey(row) notes what the fields look like. The row may lack its last fields. Empty
-** fields and null markers fit any type. */
+static bool fits(const column *item, sdml_field field, unsigned look) {
+  if (item->type == TEXT || item->type == UNDECIDED) return true;
+  if (item->type != NUMBERS) return sdml_boolean_of(field) != NULL;
+  return look & (SDML_LOOK_INTEGER | SDML_LOOK_FRACTION | SDML_LOOK_THOUSANDS);
+}
+
+/* columns:survey(row) -> the first column whose field does not fit its type | nothing
+** Notes what the fields look like. The row may lack its last fields. Empty fields and null markers
+** fit any type. */
 static int columns_survey(lua_State *L) {
   columns *c = columns_check(L);
   luaL_checktype(L, FIELDS, LUA_TTABLE);
@@ -167,7 +176,11 @@ static int columns_survey(lua_State *L) {
   for (int i = 0; i < c->count && i < width; i++) {
     sdml_field field = field_at(L, i);
     if (field.size == 0 || find_marker(c, field)) continue;
-    note_look(L, &c->items[i], field, sdml_look_of(field, c->decimal_mark));
+    unsigned look = sdml_look_of(field, c->decimal_mark);
+    note_look(L, &c->items[i], field, look);
+    if (fits(&c->items[i], field, look)) continue;
+    lua_pushinteger(L, i + 1);
+    return 1;
   }
   return 0;
 }
@@ -186,6 +199,7 @@ static int columns_looks(lua_State *L) {
       {SDML_LOOK_TRUE_OR_FALSE, "true_or_false"},
       {SDML_LOOK_T, "t"},
       {SDML_LOOK_F, "f"},
+      {SDML_LOOK_MARKER, "marker"},
       {SDML_LOOK_TEXT, "text"},
   };
   const columns *c = columns_check(L);
@@ -211,7 +225,7 @@ static bool is_quoted(lua_State *L, int i) {
 
 /* Quotes matter only in a text column, since the marker cannot be data in any other. */
 static bool is_null(lua_State *L, const columns *c, int i, sdml_field field) {
-  bool is_text = c->items[i].type == TEXT;
+  bool is_text = c->items[i].type == TEXT || c->items[i].type == UNDECIDED;
   marker *m = find_marker(c, field);
   if (!m) return !is_text && field.size == 0;
   if (!is_quoted(L, i)) {
@@ -235,12 +249,21 @@ static char *put_text(char *p, sdml_field field) {
   return p;
 }
 
-static char *put_number(lua_State *L, columns *c, column *item, char *p, sdml_field field) {
+static char *put_number(lua_State *L, const columns *c, column *item, char *p, sdml_field field) {
   unsigned look;
   if (!(p = sdml_put_number(p, field, c->decimal_mark, &look))) return NULL;
   note_look(L, item, field, look);
-  if (look & SDML_LOOK_FRACTION) c->doubts_points = false;
-  return c->doubts_points && look & SDML_LOOK_THOUSANDS ? NULL : p;
+  bool may_be_thousands = look & SDML_LOOK_THOUSANDS && !(item->looks & SDML_LOOK_FRACTION);
+  return c->doubts_points && may_be_thousands ? NULL : p;
+}
+
+static char *put_undecided(lua_State *L, const columns *c, column *item, char *p,
+                           sdml_field field) {
+  if (field.size == 0) return put_text(p, field);
+  unsigned look = sdml_look_of(field, c->decimal_mark);
+  note_look(L, item, field, look);
+  if (look & SDML_LOOK_TEXT) item->type = TEXT;
+  return look & (SDML_LOOK_TEXT | SDML_LOOK_MARKER) ? put_text(p, field) : NULL;
 }
 
 /* Returns the end of the JSON, or NULL if the field does not fit its column's type. */
@@ -248,6 +271,7 @@ static char *put_value(lua_State *L, columns *c, int i, char *p, sdml_field fiel
   column *item = &c->items[i];
   if (item->type == TEXT) return put_text(p, field);
   if (item->type == NUMBERS) return put_number(L, c, item, p, field);
+  if (item->type == UNDECIDED) return put_undecided(L, c, item, p, field);
   const char *word = sdml_boolean_of(field);
   return word ? mempcpy(p, word, strlen(word)) : NULL;
 }

@@ -4,7 +4,7 @@
 
 #include "serde/json_scan.h"
 
-enum { WHOLE_DIGITS_MAX = 15, GROUP_DIGITS = 3 };
+enum { WHOLE_DIGITS_MAX = 15, GROUP_DIGITS = 3, MARKER_SIZE_MAX = 4 };
 
 /* The parts of a number, each of which ends where the next begins. All but one may be empty. */
 typedef struct number {
@@ -64,12 +64,23 @@ static bool is_word(sdml_field field, const char *word) {
   return true;
 }
 
+static bool is_marker(sdml_field field) {
+  static const char *const MARKERS[] = {"na",   "n/a", "#n/a", "nan", "null",
+                                        "none", "nil", "\\n",  "-",   "?"};
+  if (field.size > MARKER_SIZE_MAX) return false;
+  for (size_t i = 0; i < sizeof MARKERS / sizeof *MARKERS; i++) {
+    if (is_word(field, MARKERS[i])) return true;
+  }
+  return false;
+}
+
 unsigned sdml_look_of(sdml_field field, char mark) {
   number n;
   if (parse_number(field, mark, &n)) return look_of_number(&n, mark);
   if (is_word(field, "true") || is_word(field, "false")) return SDML_LOOK_TRUE_OR_FALSE;
   if (field.size == 1 && *field.text == 't') return SDML_LOOK_T;
   if (field.size == 1 && *field.text == 'f') return SDML_LOOK_F;
+  if (is_marker(field)) return SDML_LOOK_MARKER;
   return !mark && has_decimal_comma(field) ? SDML_LOOK_DECIMAL_COMMA : SDML_LOOK_TEXT;
 }
 

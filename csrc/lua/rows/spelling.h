@@ -19,7 +19,8 @@ typedef enum sdml_look : unsigned {
   SDML_LOOK_TRUE_OR_FALSE = 1 << 5,
   SDML_LOOK_T = 1 << 6,
   SDML_LOOK_F = 1 << 7,
-  SDML_LOOK_TEXT = 1 << 8, /* also a number that may be a code: 1e3, or more than 15 digits */
+  SDML_LOOK_MARKER = 1 << 8, /* a usual word for a missing value, such as NA */
+  SDML_LOOK_TEXT = 1 << 9,   /* also a number that may be a code: 1e3, or more than 15 digits */
 } sdml_look;
 
 /* `mark` is a point, a comma, or 0 if it is not known, in which case a point is assumed. */

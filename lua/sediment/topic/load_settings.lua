@@ -7,6 +7,7 @@ local errors = require "sediment.base.errors"
 local load_settings = {}
 
 ---@alias sediment.column_type "text"|"numbers"|"booleans"|"nullable_booleans"
+---| "empty"|"only_t"|"only_f"|"only_markers"|"marked_numbers" undecided, and stored as text
 
 ---@class sediment.load_settings
 ---@field options table<string, string[]> the arguments of each option; a flag has an empty one

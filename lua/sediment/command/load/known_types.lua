@@ -3,6 +3,7 @@ local stored_types = require "sediment.command.load.stored_types"
 
 ---@class sediment.load.known_types
 ---@field saved table<string, sediment.column_type>
+---@field earlier table<string, sediment.column_type> those, and the columns that are empty so far
 ---@field state? sediment.table
 ---@field prefers_text boolean a column is text if any stored row has text there
 ---@field overruled table<string, true> the columns in which that has overruled the majority
@@ -15,6 +16,7 @@ KnownTypes.__index = KnownTypes
 ---@return sediment.load.known_types
 function KnownTypes.new(saved, state, prefers_text)
   local self = { saved = saved, state = state, prefers_text = prefers_text, overruled = {} }
+  self.earlier = setmetatable({}, { __index = saved })
   return setmetatable(self, KnownTypes)
 end
 
@@ -57,6 +59,7 @@ function KnownTypes:of(layout, given)
     if self.prefers_text and not named and has_other_text(counts, known[i], given) then
       known[i], self.overruled[layout.names[i]] = "text", true
     end
+    if counts.empty and not (known[i] or named) then self.earlier[layout.names[i]] = "empty" end
   end
   return known
 end

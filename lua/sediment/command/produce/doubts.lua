@@ -98,8 +98,18 @@ function doubts.check_header(sink, layout, rows, index)
     check_titles(sink, rows, index)
     check_names(sink, layout)
   end
-  local is_from_r = header.raw:find '^"' ~= nil
-  if layout.is_short and not is_from_r then sink:doubt("shifted", SHORT_HEADER) end
+end
+
+--- R writes a header that is one name short, and quotes it. But then the earlier input would have
+--- had that first column too. Call it once the columns have their earlier types.
+---@param sink sediment.sink
+---@param layout sediment.csv_layout
+function doubts.check_short_header(sink, layout)
+  if not layout.is_short then return end
+  local has_new_column = next(layout.is_inherited) and not (layout.types[1] or layout.undecided[1])
+  if layout.header.raw:find '^"' and not has_new_column then return end
+  sink.line = layout.header.line
+  sink:doubt("shifted", SHORT_HEADER)
 end
 
 --- The first row of data could be the header, if it has a word above a column's numbers.

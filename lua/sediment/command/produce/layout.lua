@@ -18,6 +18,7 @@ local nulls = require "sediment.command.produce.nulls"
 ---@field value? integer
 ---@field timestamp? integer
 ---@field types table<integer, sediment.column_type> by column; one without a type is stored as text
+---@field undecided table<integer, sediment.column_type> what to save for such a column
 ---@field is_inherited table<integer, true> the column has its type from earlier input
 ---@field columns any see csrc/lua/rows/columns.c
 ---@field private header_first string the first field as it was written
@@ -102,7 +103,7 @@ function Layout.new(sink, header, delimiter, is_short)
   local self = setmetatable({
     header = header, header_first = header[1], header_text = table.concat(header, "\n"),
     delimiter = delimiter, has_ascii_delimiter = delimiter:byte() < 128, is_short = is_short,
-    parts = {}, types = {}, is_inherited = {},
+    parts = {}, types = {}, undecided = {}, is_inherited = {},
   }, Layout)
   if is_short then table.insert(header, 1, "") end
   local required = required_names(header)

@@ -1,29 +1,36 @@
 -- The types with which `produce` appends CSV or TSV to a topic. It reads no records to find them.
 local check = require "sediment.base.check"
+local declared = require "sediment.topic.declared"
 local errors = require "sediment.base.errors"
 local history = require "sediment.command.produce.history"
 local load_settings = require "sediment.topic.load_settings"
 
 ---@class sediment.saved_types
 ---@field why_not_typed? string why even a file cannot choose its types
+---@field is_untyped boolean the topic has records, but neither saved types nor a declared format
 ---@field private topic sediment.topic
 ---@field private settings sediment.load_settings
----@field private is_untyped boolean the topic has records but no saved types, so the options decide
 local SavedTypes = {}
 SavedTypes.__index = SavedTypes
 
 -- The next run would store the same columns as text.
 local CLUSTER = "a cluster cannot save the types of the columns for the next run"
+local UNKNOWN = "the topic has records, but has not saved the types of their fields"
 
+---@param store sediment.store
+---@param name string
 ---@param topic sediment.topic
 ---@return sediment.saved_types
-function SavedTypes.new(topic)
+function SavedTypes.new(store, name, topic)
   local self = setmetatable({ topic = topic, settings = load_settings.read(topic) }, SavedTypes)
   -- A producer on a cluster may lack the permission to read.
   local is_unused = errors.catch(history.is_unused, topic)
   if is_unused then self.settings.types = {} end -- They are those of a run that has failed.
-  self.is_untyped = not is_unused and not next(self.settings.types)
-  self.why_not_typed = is_unused and not check.is_local(topic) and CLUSTER or nil
+  local lacks_types = not is_unused and not next(self.settings.types)
+  local format, key_format = declared.find(store, name, topic)
+  self.is_untyped = lacks_types and not (format or key_format)
+  if lacks_types then self.why_not_typed = UNKNOWN end
+  if is_unused and not check.is_local(topic) then self.why_not_typed = CLUSTER end
   return self
 end
 
@@ -33,9 +40,7 @@ function SavedTypes:of(layout)
   local known = {}
   for i, name in ipairs(layout.names) do
     known[i] = self.settings.types[name]
-    if self.is_untyped then
-      known[i] = layout.types[i] == "booleans" and "nullable_booleans" or "text"
-    end
+    if self.is_untyped and layout.types[i] == "booleans" then known[i] = "nullable_booleans" end
   end
   return known
 end
