@@ -57,5 +57,6 @@ generate "bookkeeping-$version" write_amounts closed
 [ "$version" -le 5 ] || generate "statuses-$version" write_view_statuses closed
 [ "$version" -le 5 ] || generate "standby-$version" write_standby closed
 [ "$version" -le 5 ] || generate "formats-$version" write_formats closed
+[ "$version" -le 5 ] || generate "decoded-$version" write_job_formats closed
 [ "$version" -le 5 ] || generate "origins-$version" write_origins closed
 [ "$version" -le 5 ] || generate "loaded-$version" write_loaded closed

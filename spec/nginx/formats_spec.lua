@@ -49,4 +49,21 @@ describe("a declared format in nginx", function()
     assert.equal("774657874", nginx:get "/follow")
     assert.equal("", nginx:errors())
   end)
+
+  it("applies to a kv of init_by_lua* that came first, or that another module opens", function()
+    local init = [[init_by_lua_block {
+      local function open() return assert(require("resty.sediment").open(%q)) end
+      local first, second = open(), open()
+      own = first:kv "own"
+      first:topic("own", { format = "json" })
+      first:topic("other", { format = "json", cleanup_policy = "compact" })
+      other = second:kv "other"
+    }]]
+    nginx = server.start { workers = 1, http = init:format(support.begin {}), server = [[
+      location /get { content_by_lua_block {
+        assert(other:put("k", { 1 }) and own:put("k", { 2 }))
+        ngx.print(other:get "k"[1], own:get "k"[1])
+      } }]] }
+    assert.equal("12", nginx:get "/get")
+  end)
 end)

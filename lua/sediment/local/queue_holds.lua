@@ -49,7 +49,7 @@ end
 local function checked(store, name, before, ok, topic, ...)
   if before then shortened.check(store, name, before, Scheduler.of(core.life(store))) end
   if not (ok and topic) then return ok, topic, ... end
-  return true, formatted.attach(topic, core.declared_formats(topic))
+  return true, formatted.attach(topic, formatted.watch(topic, core.declared_formats(topic)))
 end
 
 --- store:topic

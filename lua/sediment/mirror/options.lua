@@ -6,6 +6,7 @@ local address = require "sediment.base.address"
 local check = require "sediment.base.check"
 local cluster_configs = require "sediment.topic.cluster_configs"
 local core = require "sediment.core"
+local declared_formats = require "sediment.topic.declared"
 local guard = require "sediment.scheduler.guard"
 local opened = require "sediment.api.opened"
 local registry = require "sediment.registry"
@@ -33,6 +34,7 @@ local options = {}
 ---@field config table of a new target topic
 ---@field codec? string of a cluster's producer, once the source has had compressed records
 ---@field linger_ms integer
+---@field source_formats? { value?: string, key?: string } declared for a cluster
 ---@field state_dir? string has the lock if no store is local and writable
 
 local LINGER_MS, LINGER_MAX_MS, NAME_MAX = 250, 60000, 200
@@ -234,6 +236,10 @@ function options.take(given, host_scheduler)
   }
   if host_scheduler and not has_place_for_lock(settings) then
     reject "the workers need a writable directory to elect one; open the target with state_dir"
+  end
+  if source.store and address.is_cluster(source.path) then -- Only that object knows the formats.
+    local value, key = declared_formats.find(source.store, given.topic)
+    settings.source_formats = { value = value, key = key }
   end
   choose_connection(source, source_handle, scheduler, is_threaded)
   choose_connection(target, target_handle, scheduler, is_threaded)

@@ -13,6 +13,7 @@ local core = require "sediment.core"
 local crash_points = require "sediment.base.crash_points"
 local dead_letters = require "sediment.mirror.target.dead_letters"
 local errors = require "sediment.base.errors"
+local formats = require "sediment.copy.formats"
 local resume = require "sediment.mirror.progress.resume"
 local stops = require "sediment.mirror.progress.stops"
 
@@ -64,6 +65,7 @@ local REJECTIONS = {
 ---@field is_waiting? boolean the pass must wait for a transaction, or for another partition
 ---@field is_caught_up? boolean the last pass took one step
 ---@field is_awaited? boolean a caller waits for the end of the pass
+---@field has_formats? boolean the target has been offered the formats of the source
 ---@field is_fatal? boolean its failure must stop the mirror
 ---@field moved_ms integer when it last sent records, by the wall clock
 ---@field refreshed_ms number when the configs and the target were last checked
@@ -278,6 +280,21 @@ local function refresh_if_due(self)
   if has_lost_partitions then fail_changed(self) end
 end
 
+-- `load` declares before it writes, so the formats are final once a pass has a record.
+local function inherit_formats(self, ends)
+  if self.has_formats then return end
+  local has_records = false
+  for _, log_end in ipairs(ends) do has_records = has_records or log_end > 0 end
+  if not has_records then return end
+  local declared = self.settings.source_formats
+  if self.settings.changelog then
+    formats.check_rows(self.target.log)
+  else
+    formats.inherit(self.source.log, self.target.log, declared and { declared.value, declared.key })
+  end
+  self.has_formats = true
+end
+
 local function begin_pass(self)
   local source, partitions = self.source, self.progress.partitions
   check_directory(self, source.log)
@@ -293,6 +310,7 @@ local function begin_pass(self)
   self.sender:begin_pass()
   if not self.source_check:is_unchanged(ends) then fail_changed(self) end
   stops.check(self)
+  inherit_formats(self, ends)
 
   if partitions[source.count - 1] then return end
   for p = 0, source.count - 1 do partitions[p] = partitions[p] or source:new_partition(p, 0) end

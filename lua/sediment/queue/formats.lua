@@ -1,21 +1,63 @@
 -- Decodes the records that a queue hands out. Its state and its dead letters keep the bytes.
 local check = require "sediment.base.check"
+local core = require "sediment.core"
 local errors = require "sediment.base.errors"
+local first_load = require "sediment.topic.first_load"
 local keyed = require "sediment.table.values.key_format"
 local lease = require "sediment.queue.lease"
+local raw = require "sediment.topic.raw"
 local records = require "sediment.format.records"
 
 local formats = {}
 
 local MISFIT = "%s-%d@%.0f does not fit the queue's format: %s"
 
---- Returns nil if neither the options nor the topic name a format.
+---@class sediment.queue.formats
+---@field store any
+---@field topic string
+---@field given table the formats that the program has named
+---@field chosen? sediment.format.records nil if neither those nor the topic name a format
+---@field watch sediment.first_load.watch
+---@field id? string of the topic that `watch` describes
+---@field final_for? sediment.topic the state's handle, once a task has come from it
+
+local function choose(self)
+  local topics = { self.topic }
+  local names = records.with_declared(self.given, topics, self.store)
+  self.chosen = records.new(names, topics, self.store)
+end
+
 ---@param store any
 ---@param topic string
 ---@param given table the checked options of store:queue
----@return sediment.format.records?
+---@return sediment.queue.formats
 function formats.open(store, topic, given)
-  return records.new(records.with_declared(given, { topic }, store), { topic }, store)
+  local handle = errors.must(raw.topic(store, topic))
+  local format, key_format = core.declared_formats(handle)
+  local self = {
+    store = store, topic = topic, given = { format = given.format, key_format = given.key_format },
+    watch = { format = format, key_format = key_format }, id = core.topic_id(handle),
+  }
+  choose(self)
+  return self
+end
+
+--- Returns the formats, after taking those of a first load or of a recreated topic.
+---@param self sediment.queue.formats
+---@param handle? sediment.topic the one from which a task has just come
+---@return sediment.format.records?
+function formats.current(self, handle)
+  local topic = handle or raw.topic(self.store, self.topic)
+  if not topic then return self.chosen end
+  local id = core.topic_id(topic)
+  if id ~= self.id then self.id, self.watch.is_recreated, self.final_for = id, true, nil end
+  local found = not self.final_for and first_load.find(self.watch, topic)
+  if found then
+    self.watch = found
+    choose(self)
+  end
+  self.final_for = handle or self.final_for
+  return self.chosen
 end
 
 -- Returns why the record does not fit, and then leaves it unchanged.

@@ -10,6 +10,9 @@ local table_options = {}
 --- The metatable of the options that store:kv passes, whose reads update the table.
 table_options.FRESH = {}
 
+--- The key under which a job passes the configs that its script defines for the topic.
+table_options.DEFINED = {}
+
 local SNAPSHOT_EVERY = 100000             -- records applied
 local CACHE_BYTES = 1024 * 1024
 local SCHEMA_MAX, NAME_MAX, NAME = 1000, 64, "^[a-zA-Z0-9_-]+$"
@@ -85,8 +88,8 @@ local function problem(given, scheduler)
   if type(given) ~= "table" then return "table of options expected, got " .. type(given) end
   for name, value in pairs(given) do
     local check = CHECKS[name]
-    if not check then return all.unknown_option(name, CHECKS) end
-    local wrong = check(name, value)
+    if not check and name ~= table_options.DEFINED then return all.unknown_option(name, CHECKS) end
+    local wrong = check and check(name, value)
     if wrong then return wrong end
   end
   for _, pair in ipairs(EXCLUSIVE) do
@@ -129,15 +132,31 @@ function table_options.take(given, scheduler)
   }
 end
 
---- Adds the formats that the topic declares, unless the program has named others. Its `decode`
---- overrides the format of the values too.
+--- Returns those of a topic's formats that the program does not override. Its `decode` overrides
+--- the format of the values too.
+---@param given table the program's options
+---@param value_format? string
+---@param key_format? string
+---@return string? value_format, string? key_format
+function table_options.inherited(given, value_format, key_format)
+  local defined = given[table_options.DEFINED]
+  if defined then
+    value_format, key_format = defined.format or value_format, defined["key.format"] or key_format
+  end
+  if given.format or given.decode or value_format == "string" then value_format = nil end
+  if given.key_format or key_format == "string" then key_format = nil end
+  return value_format, key_format
+end
+
+--- Adds the formats that the topic declares, unless the program has named others.
 ---@param options table from `take`
 ---@param value_format? string
 ---@param key_format? string
 function table_options.declare(options, value_format, key_format)
+  value_format, key_format = table_options.inherited(options.given, value_format, key_format)
   if not (value_format or key_format) then return end
   local given = all.copy_with(options.given, "key_format", options.key_format or key_format)
-  if not (given.format or given.decode) then
+  if value_format then
     given.format, options.is_declared_json = value_format, value_format == "json"
   end
   local wrong = formats.problem(given)

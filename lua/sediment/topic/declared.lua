@@ -46,6 +46,34 @@ function declared.find(store, name, topic)
   return core.declared_formats(topic)
 end
 
+--- Returns the configs that a script defines for a topic, if they have a format.
+---@param script table
+---@param name string
+---@return table<string, any>?
+function declared.defined_in(script, name)
+  for _, definition in ipairs(script.definitions or NONE) do
+    local config = definition.config
+    local has_format = config.format or config["key.format"]
+    if has_format and definition.name == name then return config end
+  end
+end
+
+local function overridden(format, defined)
+  if defined == UNDECLARED then return nil end
+  return defined or format
+end
+
+--- A run never alters a topic, so the formats that its script defines replace the topic's.
+---@param script table
+---@param name string
+---@param format? string the topic's
+---@param key_format? string
+---@return string? format, string? key_format
+function declared.with_definitions(script, name, format, key_format)
+  local config = declared.defined_in(script, name) or NONE
+  return overridden(format, config.format), overridden(key_format, config["key.format"])
+end
+
 -- ---- a cluster ----
 
 local function topics_of(store)

@@ -2,6 +2,23 @@
 -- worker opens them before a table or a consumer looks one up by name.
 local deferred = {}
 
+local queues = setmetatable({}, { __mode = "v" }) -- by the path of a local store
+
+--- Lets all handles of one directory have one queue, since each module may open its own.
+---@param store table a store handle
+function deferred.share(store)
+  store.deferred = queues[store.path] or {}
+  queues[store.path] = store.deferred
+end
+
+--- Removes the topics of a store that is being closed.
+---@param store table
+function deferred.leave(store)
+  for i = #(store.deferred or ""), 1, -1 do
+    if store.deferred[i].store == store then table.remove(store.deferred, i) end
+  end
+end
+
 ---@param store table a store handle
 ---@param topic table a topic handle
 ---@param position? integer the default is the end of the queue

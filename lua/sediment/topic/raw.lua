@@ -5,6 +5,10 @@ local raw = {}
 
 local NONE = {}
 
+--- By the userdata of a program's handle, its formats until it has found a record.
+---@type table<any, sediment.first_load.watch>
+raw.watches = setmetatable({}, { __mode = "k" })
+
 -- The metatable of the options of a consumer that ignores declarations.
 local RawConsumer = {}
 
@@ -16,7 +20,9 @@ local RawConsumer = {}
 function raw.topic(store, name, config)
   local topic, message, code = store:topic(name, config)
   if not topic then return nil, message, code end
-  return type(topic) == "table" and rawget(topic, "raw") or topic
+  topic = type(topic) == "table" and rawget(topic, "raw") or topic
+  raw.watches[type(topic) == "table" and rawget(topic, "plain") or topic] = nil
+  return topic
 end
 
 --- Returns a copy of the options of a table, in which each format that they do not name is

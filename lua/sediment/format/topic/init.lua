@@ -1,13 +1,16 @@
 -- Gives topics their declared formats, and reads their options `format` and `key_format`. Only a
 -- program that uses a format loads the other files of this directory.
 local lazy = require "sediment.base.lazy"
+local raw_access = require "sediment.topic.raw"
 
+local late_reads = lazy.require "sediment.format.topic.late_reads"
 local reads = lazy.require "sediment.format.topic.reads"
 local topics = lazy.require "sediment.format.topic.handle"
 
 local formatted = {}
 
-local type = type
+local type, watches = type, raw_access.watches
+local UNDECLARED = {}
 
 --- Returns the raw handle itself if there is no format.
 ---@param raw any
@@ -19,7 +22,21 @@ function formatted.attach(raw, format, key_format)
   return topics.new(raw, format, key_format)
 end
 
---- The same in place, for a handle that the program got before its topic could be opened.
+--- Makes the reads of a program's local handle notice its topic's first load. Returns the formats.
+---@param plain any its userdata
+---@param format? string
+---@param key_format? string
+---@return string?, string?
+function formatted.watch(plain, format, key_format)
+  if not (format or key_format) then
+    watches[plain] = UNDECLARED
+  elseif not (format and key_format) then
+    watches[plain] = { format = format, key_format = key_format }
+  end
+  return format, key_format
+end
+
+--- As `attach`, but in place, for a handle that the program got before its topic was opened.
 ---@param handle table
 ---@param format? string
 ---@param key_format? string
@@ -32,10 +49,11 @@ end
 ---@return function
 function formatted.records(records)
   return function(log, options)
+    local read = watches[log] and late_reads.records(records, options) or records
     local has_format = type(options) == "table"
       and (options.format ~= nil or options.key_format ~= nil)
-    if has_format then return reads.records(records, log, options) end
-    return records(log, options)
+    if has_format then return reads.records(read, log, options) end
+    return read(log, options)
   end
 end
 
@@ -44,8 +62,9 @@ end
 ---@return function
 function formatted.record(record)
   return function(log, offset, p, options)
-    if options ~= nil then return reads.record(record, log, offset, p, options) end
-    return record(log, offset, p)
+    local read = watches[log] and late_reads.record(record, options) or record
+    if options ~= nil then return reads.record(read, log, offset, p, options) end
+    return read(log, offset, p)
   end
 end
 

@@ -3,6 +3,7 @@
 local check = require "sediment.base.check"
 local checkpoint_file = require "sediment.job.checkpoint.file"
 local errors = require "sediment.base.errors"
+local input_formats = require "sediment.job.commit.input_formats"
 local job_script = require "sediment.job.script"
 local partitions = require "sediment.job.input.partitions"
 local rebuild = require "sediment.job.commit.rebuild"
@@ -10,7 +11,8 @@ local stop = require "sediment.job.commit.stop"
 
 local resume = {}
 
-local SETTINGS = { "schema", "topics", "isolation", "key", "key_format", "format" }
+local SETTINGS = { "schema", "topics", "isolation", "key" }
+local FORMATS = { "key_format", "format" }
 local STOP = [[
 %s, and the log cannot rebuild the state: %s
   the checkpoint is unchanged; choose one:
@@ -45,16 +47,42 @@ function resume.settings(script)
   }
 end
 
+local function parse_format_names(text)
+  if not (text and text:find "=") then return text end
+  local names = {}
+  for topic, name in text:gmatch "([^ ,=]+)=([^,]+)" do names[topic] = name end
+  return names
+end
+
+local function describe_edit(saved, settings, name)
+  return ("the script's %s changed from %s to %s"):format(
+    name, check.shown(saved[name]), check.shown(settings[name]))
+end
+
+-- A declaration's change is returned as the setting "declaration".
+local function changed_format(script, saved, option)
+  local names = parse_format_names(saved[option])
+  for _, topic in ipairs(script.reads) do
+    local cause, reason = input_formats.compare(script, option, topic, {
+      name = input_formats.name_of(names, topic), may_be_declared = saved.digest == script.digest,
+      positions = saved.positions[topic],
+    })
+    if cause == "declared" then return reason, "declaration" end
+    if cause == "edited" then return describe_edit(saved, resume.settings(script), option) end
+  end
+end
+
 ---@param script table
 ---@param saved table
 ---@return string? reason, string? setting
 local function changed_setting(script, saved)
   local settings = resume.settings(script)
   for _, name in ipairs(SETTINGS) do
-    if saved[name] ~= settings[name] then
-      return ("the script's %s changed from %s to %s"):format(
-        name, check.shown(saved[name]), check.shown(settings[name])), name
-    end
+    if saved[name] ~= settings[name] then return describe_edit(saved, settings, name), name end
+  end
+  for _, option in ipairs(FORMATS) do
+    local reason, setting = changed_format(script, saved, option)
+    if reason then return reason, setting end
   end
 end
 
@@ -134,6 +162,7 @@ function resume.load(checkpoint)
   reason = reason or run.positions:obstacle(saved) or run.interruption
   if not reason then return saved end
   if run.options.keep_state then return keep_state(run, saved, reason) end
+  if setting == "declaration" then stop.for_mismatch(reason, "state") end
   if setting == "schema" then
     check_loss(checkpoint, saved, reason)
     return nil, reason

@@ -26,6 +26,7 @@ local NEW_SCHEMA = "the script's schema has changed"
 ---@field has_new_schema? boolean
 ---@field obstacle? string it has missed deletions, or a topic or a checkpoint of its state is gone
 ---@field mismatch? string its tables count an input that the script has replaced
+---@field new_format? string a declaration has changed the records that the script gets
 ---@field can_reset? boolean all of its output can be emptied or reset
 ---@field kept_output? string the name of a table or topic that cannot
 ---@field loss? string why the log cannot rebuild the tables, such as an input that was recreated
@@ -41,6 +42,9 @@ return function(facts)
   if facts.has_views and (reason or facts.is_moved) then return "start again", reason or MOVED end
   if facts.mismatch and (facts.is_new or not reason) then
     return facts.keeps_state and "continue" or "stop", facts.mismatch
+  end
+  if facts.new_format and not reason then
+    return facts.keeps_state and "continue" or "stop", facts.new_format
   end
   if not reason then return facts.is_moved and "continue" or "resume" end
   if facts.is_new then return "start again", reason end

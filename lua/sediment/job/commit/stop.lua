@@ -22,7 +22,7 @@ local TABLE_CHOICES = HEAD .. "  its tables are unchanged; choose one:\n%s" .. [
 
 local MISMATCH = HEAD .. "  nothing has changed; undo the cause, or choose one:\n" .. [[
     --keep-state     continues with the state as it is
-    --from earliest  starts again, and rebuilds the tables from the whole log]]
+    --from earliest  starts again, and rebuilds the %s from the whole log]]
 local OTHER_GROUP = HEAD .. "  that table is unchanged; choose one:\n%s" .. [[
     --from earliest  empties the table, and rebuilds it from the whole log
     --keep-state     adds to its rows, even for the records that the other job has counted]]
@@ -46,9 +46,12 @@ function stop.with_tables(reason, can_rebuild)
   errors.fail("policy", TABLE_CHOICES, reason, can_rebuild and ON_RESET or "")
 end
 
---- For tables that do not match the script.
+--- For a state that does not match the script or its input.
 ---@param reason string
-function stop.for_mismatch(reason) errors.fail("policy", MISMATCH, reason) end
+---@param state? "state" unless it is in tables
+function stop.for_mismatch(reason, state)
+  errors.fail("policy", MISMATCH, reason, state or "tables")
+end
 
 --- For a table that the job of another group has written.
 ---@param reason string

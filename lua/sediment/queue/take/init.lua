@@ -74,7 +74,7 @@ end
 
 -- Returns as `take.once`. For `work`, a record that does not fit is only a failed attempt.
 local function decoded(state, options, task)
-  local done, message, code = formats.decode_task(options.formats, task)
+  local done, message, code = formats.decode_task(options.formats.chosen, task)
   if done then return task end
   if not (options.is_work and code == "invalid_record") then return nil, message, code end
   state:warn(message)
@@ -102,7 +102,9 @@ function take.once(state, options, request)
   if not claim.token then return false, claim end
   local task = lease.new_task(state, claim)
   state.spare_claim, claim.records, claim.text = claim, false, false
-  if options.formats then return decoded(state, options, task) end
+  local of_queue = options.formats
+  if of_queue.final_for ~= state.topic then formats.current(of_queue, state.topic or nil) end
+  if of_queue.chosen then return decoded(state, options, task) end
   return task
 end
 

@@ -1,0 +1,104 @@
+-- Gives an open table the formats of its first load or of a recreated topic (topic/first_load.lua).
+--
+-- A table takes a new format of its values in place. A key format needs another object
+-- (key_format.lua), so there it fails until the program opens it again. A job does that by itself.
+local codecs = require "sediment.table.values.codec"
+local errors = require "sediment.base.errors"
+local first_load = require "sediment.topic.first_load"
+local formats = require "sediment.table.values.formats"
+local lazy = require "sediment.base.lazy"
+local table_options = require "sediment.table.options"
+local transient = require "sediment.base.transient"
+local warnings = require "sediment.table.rules.warnings"
+
+local declared_json = lazy.require "sediment.format.declared_json"
+
+local late_formats = {}
+
+---@class sediment.table.declaration
+---@field given table the program's options
+---@field watch sediment.first_load.watch
+
+local NO_CODEC = { decode = false, encode = false }
+local ANY = "any"
+
+--- Sets the fields that convert the values.
+---@param tbl table
+---@param options table as table_options.declare leaves them
+---@param values? sediment.format
+function late_formats.set_codec(tbl, options, values)
+  local converts = options.decode or options.format
+  local codec = converts and codecs.new(tbl.name, options, values, warnings.of(tbl)) or NO_CODEC
+  tbl.decode, tbl.encode, tbl.format = codec.decode, codec.encode, codec.format or false
+  tbl.has_own_values = codec.decode and not options.decode
+  if options.is_declared_json then tbl.encode = declared_json(codec.encode) end
+end
+
+local function set_awaiting(tbl, awaits)
+  tbl.awaits_formats = awaits
+  tbl.checks_reads = awaits or tbl.updates_on_read or tbl.view_version ~= false
+end
+
+--- Call it before a local table first reads its topic.
+---@param tbl sediment.table.fields
+---@param given table the program's options
+---@param value_name? string what the topic declares
+---@param key_name? string
+function late_formats.begin(tbl, given, value_name, key_name)
+  local values, keys = table_options.inherited(given, ANY, ANY)
+  if values ~= ANY and keys ~= ANY then return end
+  tbl.declaration = { given = given, watch = { format = value_name, key_format = key_name } }
+  set_awaiting(tbl, true)
+end
+
+--- Call it when the table has moved to a recreated topic.
+---@param tbl table
+function late_formats.note_new_topic(tbl)
+  if not tbl.declaration then return end
+  tbl.declaration.watch.is_recreated = true
+  set_awaiting(tbl, true)
+end
+
+local function take_values(tbl, found)
+  local options = table_options.take(tbl.declaration.given, tbl.scheduler)
+  table_options.declare(options, found.format, found.key_format)
+  local _, values = formats.prepare(tbl.log, tbl.scheduler, tbl.store, tbl.name, options)
+  late_formats.set_codec(tbl, options, values)
+  tbl:use_codec(options)
+end
+
+-- Returns whether the table now has those formats.
+local function take(tbl, found)
+  local given, old = tbl.declaration.given, tbl.declaration.watch
+  local old_values, old_keys = table_options.inherited(given, old.format, old.key_format)
+  local values, keys = table_options.inherited(given, found.format, found.key_format)
+  if keys ~= old_keys then return false end
+  if values ~= old_values then
+    if not tbl:can_change_codec(old.is_recreated) then return false end
+    take_values(tbl, found)
+  end
+  tbl.declaration.watch = found
+  return true
+end
+
+--- Call it before a table with `awaits_formats` converts a key or a value.
+---@param tbl table
+---@return true?, string?, string?
+function late_formats.check(tbl)
+  if tbl.closed or tbl.life.closed then return true end
+  local is_final = first_load.has_had_records(tbl.topic)
+  local found = first_load.find(tbl.declaration.watch, tbl.topic)
+  if found and not take(tbl, found) then
+    return transient.fail(first_load.REOPEN:format(tbl.name), "policy")
+  end
+  if not is_final then return true end
+  set_awaiting(tbl, false)
+  if tbl.map then tbl:choose_paths() end
+  return true
+end
+
+--- The same for a read, which raises its failures.
+---@param tbl table
+function late_formats.before_read(tbl) errors.must(late_formats.check(tbl)) end
+
+return late_formats
