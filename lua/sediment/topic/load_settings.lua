@@ -6,8 +6,9 @@ local errors = require "sediment.base.errors"
 
 local load_settings = {}
 
----@alias sediment.column_type "text"|"numbers"|"booleans"|"nullable_booleans"
----| "empty"|"only_t"|"only_f"|"only_markers"|"marked_numbers" undecided, and stored as text
+--- Such a column is stored as text; see command/produce/evidence.lua.
+---@alias sediment.undecided "empty"|"only_t"|"only_f"|"only_markers"|"marked_numbers"
+---@alias sediment.column_type "text"|"numbers"|"booleans"|"nullable_booleans"|sediment.undecided
 
 ---@class sediment.load_settings
 ---@field options table<string, string[]> the arguments of each option; a flag has an empty one
