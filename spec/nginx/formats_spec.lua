@@ -8,7 +8,7 @@ local INIT = [[init_by_lua_block {
   for name in ("append sync async batch tx records record latest bytes"):gmatch "%%S+" do
     handles[name] = store:topic "t"
   end
-  rows = store:kv "t"
+  rows, kept_append = store:kv "t", handles.latest.append
 }]]
 
 local SERVER = [[
@@ -18,7 +18,7 @@ local SERVER = [[
     assert(h.append:append("k", { 1 }) and h.sync:append("k", { 2 }, { sync = true }))
     assert(h.async:append_async("k", { 3 }):wait())
     assert(h.batch:append_batch { { key = "k", value = { 4 } } })
-    assert(h.latest:latest() == 5 and h.latest:append("k", { 5 }))
+    assert(h.latest:latest() == 5 and kept_append(h.latest, "k", { 5 }))
     assert(h.new:append("k", { 6 }) and h.plain:append("k", "text"))
     for _, _, value in h.records:records { from = 1 } do ngx.print(value[1]) end
     ngx.print(" ", h.record:record(1).value[1], " ", rows:get "k"[1], " ",
