@@ -86,7 +86,8 @@ end
 ---@return true?, string?, string?
 function late_formats.check(tbl)
   if tbl.closed or tbl.life.closed then return true end
-  local is_final = first_load.has_had_records(tbl.topic)
+  local has_read = tbl.map and tbl.source and (tbl.source:position(0) or 0) > 0
+  local is_final = has_read or first_load.has_had_records(tbl.topic)
   local found = first_load.find(tbl.declaration.watch, tbl.topic)
   if found and not take(tbl, found) then
     return transient.fail(first_load.REOPEN:format(tbl.name), "policy")
