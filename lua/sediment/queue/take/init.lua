@@ -102,7 +102,7 @@ function take.once(state, options, request)
   if not claim.token then return false, claim end
   local task = lease.new_task(state, claim)
   state.spare_claim, claim.records, claim.text = claim, false, false
-  local of_queue = options.formats
+  local of_queue = options.formats --[[@as sediment.queue.formats]]
   if of_queue.final_for ~= state.topic then formats.current(of_queue, state.topic or nil) end
   if of_queue.chosen then return decoded(state, options, task) end
   return task
