@@ -94,7 +94,7 @@ describe("an exactly-once run", function()
     write [[dead_letter = "dead", on_record = function(r)
       if r.value == "1" then assert(out:append("k", ("x"):rep(2e6))) end
       if r.value == "2" then assert(store:topic("view"):append(nil, "no key")) end
-      if r.value == "3" then assert(out:append("k", {})) end
+      if r.value == "3" then assert(out:append("k", 0 / 0)) end
       if r.value == "4" then assert(out:append("k", "v", { partition = 7 })) end
       assert(out:append("k", r.value, { timestamp = r.timestamp, headers = { h = "1" } }))
     end]]
