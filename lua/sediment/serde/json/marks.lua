@@ -2,6 +2,8 @@
 -- it here, so that a table with format = "json" writes such a value back unchanged.
 local core = require "sediment.core"
 
+local loaded, require = package.loaded, require -- A host may hide both later.
+
 local function weak() return setmetatable({}, { __mode = "k" }) end
 
 local marks = {
@@ -27,7 +29,7 @@ local marks = {
 function marks.cjson_array_meta()
   -- A handler in nginx may load it only after its first read.
   if rawget(_G, "ngx") then pcall(require, "cjson") end
-  local cjson = package.loaded.cjson or package.loaded["cjson.safe"]
+  local cjson = loaded.cjson or loaded["cjson.safe"]
   return type(cjson) == "table" and rawget(cjson, "array_mt") or nil
 end
 
