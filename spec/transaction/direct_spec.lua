@@ -97,6 +97,7 @@ describe("the short paths of a transaction", function()
     before_each(function()
       store = assert(sediment.open(support.path(), { background = false }))
       kv = assert(store:kv "kv")
+      assert(kv:put("other", "x")) -- Until its first record, a table checks for a load's formats.
       assert(store:transaction(use))
     end)
 
