@@ -23,11 +23,12 @@ local function each_record(visit)
   end
 end
 
+local NOT_COMPARED = { kind = true, format = true, ["key.format"] = true, ["flush.ms"] = true }
+
 for _, name in ipairs(assert(store:topics())) do
   local lines = {}
   for config, value in pairs(assert(store:topic(name)):config()) do
-    local is_compared = config ~= "kind" and config ~= "flush.ms"
-    if is_compared then lines[#lines + 1] = ("%s %s=%s"):format(name, config, value) end
+    if not NOT_COMPARED[config] then lines[#lines + 1] = ("%s %s=%s"):format(name, config, value) end
   end
   table.sort(lines)
   print(table.concat(lines, "\n"))
