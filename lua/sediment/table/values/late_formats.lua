@@ -18,6 +18,7 @@ local late_formats = {}
 ---@class sediment.table.declaration
 ---@field given table the program's options
 ---@field watch sediment.first_load.watch
+---@field has_failed? boolean the last check has found formats that the table cannot take
 
 local NO_CODEC = { decode = false, encode = false }
 local ANY = "any"
@@ -89,7 +90,8 @@ function late_formats.check(tbl)
   local has_read = tbl.map and tbl.source and (tbl.source:position(0) or 0) > 0
   local is_final = has_read or first_load.has_had_records(tbl.topic)
   local found = first_load.find(tbl.declaration.watch, tbl.topic)
-  if found and not take(tbl, found) then
+  tbl.declaration.has_failed = found and not take(tbl, found)
+  if tbl.declaration.has_failed then
     return transient.fail(first_load.REOPEN:format(tbl.name), "policy")
   end
   if not is_final then return true end
@@ -98,8 +100,18 @@ function late_formats.check(tbl)
   return true
 end
 
---- The same for a read, which raises its failures.
+-- A table in memory gets its keys only through an update, which has made the check.
+local function is_empty(tbl)
+  if tbl.source == nil then return true end
+  return tbl.map and tbl.source == tbl.map and tbl.map:count() == 0
+end
+
+--- The same for a read, which raises its failures. A miss in an empty table needs no formats.
 ---@param tbl table
-function late_formats.before_read(tbl) errors.must(late_formats.check(tbl)) end
+---@param value? string that the read has found
+function late_formats.before_read(tbl, value)
+  if not (value or tbl.declaration.has_failed) and is_empty(tbl) then return end
+  errors.must(late_formats.check(tbl))
+end
 
 return late_formats
