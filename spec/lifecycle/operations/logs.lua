@@ -9,7 +9,8 @@ local function read_topic(worker, store, name)
   local topic = worker.must(store:topic(name))
   local log = { records = {}, starts = {}, floors = {}, values = {} }
   log.partitions = worker.must(topic:partitions())
-  for offset, key, text, timestamp, _, p in topic:records { partition = "all" } do
+  local as_text = { partition = "all", format = "string" }
+  for offset, key, text, timestamp, _, p in topic:records(as_text) do
     log.records[#log.records + 1] = {
       partition = p, offset = offset, key = key, value = model.decode(text), timestamp = timestamp,
       malformed = text and not text:find "}$" or nil,
@@ -18,7 +19,7 @@ local function read_topic(worker, store, name)
   for p, stats in pairs(worker.must(topic:stats()).partitions) do
     log.starts[p], log.floors[p] = stats.log_start_offset, stats.purge_floor
   end
-  local state = worker.must(store:table(name))
+  local state = worker.must(store:table(name, { format = "string" }))
   local is_readable, err = pcall(state.count, state)
   log.is_refilling = not is_readable and tostring(err):find "has not caught up" ~= nil or nil
   if not log.is_refilling then
