@@ -2,7 +2,7 @@
 -- it here, so that a table with format = "json" writes such a value back unchanged.
 local core = require "sediment.core"
 
-local loaded, require = package.loaded, require -- A host may hide both later.
+local loaded = package.loaded -- A host may hide `package` later.
 
 local function weak() return setmetatable({}, { __mode = "k" }) end
 
