@@ -110,6 +110,15 @@ local function rows_of(store, name)
   return rows
 end
 
+-- A view's table raises until its status is saved, which follows the last commit of its build.
+local function logged_rows(store, name)
+  local rows = {}
+  for _, key, value in assert(store:topic(name)):records { partition = "all", format = "json" } do
+    rows[key] = value
+  end
+  return rows
+end
+
 local function add(sums, key, amount)
   local total = sums[key] or { count = 0, sum = 0 }
   sums[key] = { count = total.count + 1, sum = total.sum + amount }
@@ -147,7 +156,7 @@ function shop.shown_model(rows, version) return shown((expected_of(rows, version
 function shop.shown_views(store)
   local views = {}
   for _, name in ipairs { "lines", "spent", "regions", "varied" } do
-    views[name] = rows_of(store, name)
+    views[name] = logged_rows(store, name)
   end
   return shown(views)
 end
