@@ -28,7 +28,8 @@ local NOT_COMPARED = { kind = true, format = true, ["key.format"] = true, ["flus
 for _, name in ipairs(assert(store:topics())) do
   local lines = {}
   for config, value in pairs(assert(store:topic(name)):config()) do
-    if not NOT_COMPARED[config] then lines[#lines + 1] = ("%s %s=%s"):format(name, config, value) end
+    local is_compared = not NOT_COMPARED[config]
+    if is_compared then lines[#lines + 1] = ("%s %s=%s"):format(name, config, value) end
   end
   table.sort(lines)
   print(table.concat(lines, "\n"))
