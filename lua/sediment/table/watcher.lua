@@ -9,7 +9,7 @@ local backend = require "sediment.table.backend"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
 local failures = require "sediment.table.update.failures"
-local idle_poller = require "sediment.table.update.idle_poller"
+local idle_poller = lazy.require "sediment.table.update.idle_poller"
 local kv_topic = require "sediment.table.kv.current_topic"
 local own_values = lazy.require "sediment.table.memory.own_values"
 

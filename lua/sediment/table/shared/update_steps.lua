@@ -1,7 +1,9 @@
 -- Runs the update of a shared table in short steps, between which other requests get their turn.
+local lazy = require "sediment.base.lazy"
+
 local backend = require "sediment.table.backend"
 local core = require "sediment.core"
-local background = require "sediment.table.update.background"
+local background = lazy.require "sediment.table.update.background"
 local tasks = require "sediment.scheduler.tasks"
 local transient = require "sediment.base.transient"
 
