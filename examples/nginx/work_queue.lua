@@ -74,7 +74,8 @@ function work_queue.start(directory)
     retention_bytes = -1, -- A size limit would also delete jobs that are waiting.
   }))
   results = assert(store:kv "results")
-  origins = assert(store:kv("origins", { format = "json" }))
+  assert(store:topic("origins", { cleanup_policy = "compact", format = "json" }))
+  origins = assert(store:kv "origins")
   start_work()
   if not queue then assert(ngx.timer.every(1, start_work)) end
 end
