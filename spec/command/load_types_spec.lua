@@ -33,6 +33,12 @@ describe("sediment load", function()
         rows())
     end)
 
+    it("takes an exponent for a number, unless the field could be a hexadecimal code", function()
+      ok("id,p,java,r,hex\n1e-05,1e-05,1.0E10,1e+05,12e4\n2,1.234,2.5E-7,3,7\n", "-kid")
+      assert.equal('{"id":"1e-05","p":1e-05,"java":1.0E10,"r":1e+05,"hex":"12e4"} '
+        .. '{"id":"2","p":1.234,"java":2.5E-7,"r":3,"hex":"7"}', rows())
+    end)
+
     it("lets the last row of a long pipe decide too", function()
       local command = scripts.sediment_command(directory, "load", "t", "--store=store", "-kid")
       local input = "{ echo id,code; seq -f %g,5 20000; echo 0,5a; }"

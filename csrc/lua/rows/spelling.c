@@ -38,9 +38,13 @@ static bool may_be_thousands(const number *n) {
 }
 
 static unsigned look_of_number(const number *n, char mark) {
-  bool may_be_code = n->exponent < n->end || n->mark - n->whole > WHOLE_DIGITS_MAX;
+  bool has_mark = n->mark < n->exponent, has_exponent = n->exponent < n->end;
+  bool has_negative_exponent = has_exponent && n->exponent[1] == '-';
+  bool has_signed_exponent = has_negative_exponent || (has_exponent && n->exponent[1] == '+');
+  bool is_like_hex = has_exponent && !has_signed_exponent && !has_mark;
+  bool may_be_code = is_like_hex || n->mark - n->whole > WHOLE_DIGITS_MAX;
   unsigned code = may_be_code ? SDML_LOOK_TEXT : 0;
-  if (n->mark == n->exponent) return code | SDML_LOOK_INTEGER;
+  if (!has_mark && !has_negative_exponent) return code | SDML_LOOK_INTEGER;
   if (mark || !may_be_thousands(n)) return code | SDML_LOOK_FRACTION;
   bool is_round = n->end[-1] == '0' && n->end[-2] == '0';
   return SDML_LOOK_THOUSANDS | (is_round ? SDML_LOOK_ROUND_THOUSANDS : 0);
