@@ -1,5 +1,6 @@
 -- The library's own access to the stored bytes, whatever formats a topic declares.
 local check = require "sediment.base.check"
+local errors = require "sediment.base.errors"
 
 local raw = {}
 
@@ -23,6 +24,14 @@ function raw.topic(store, name, config)
   topic = type(topic) == "table" and rawget(topic, "raw") or topic
   raw.watches[type(topic) == "table" and rawget(topic, "plain") or topic] = nil
   return topic
+end
+
+--- The same for a topic that may not exist. Returns nil in that case, and raises other failures.
+---@param store any
+---@param name string
+---@return sediment.topic?
+function raw.find_topic(store, name)
+  return errors.unless("unknown_topic", raw.topic, store, name)
 end
 
 --- Returns a copy of the options of a table, in which each format that they do not name is

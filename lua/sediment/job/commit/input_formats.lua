@@ -3,6 +3,7 @@
 local check = require "sediment.base.check"
 local declared = require "sediment.topic.declared"
 local job_commit = require "sediment.metadata.job_commit"
+local records = require "sediment.format.records"
 
 local input_formats = {}
 
@@ -17,14 +18,12 @@ local CHANGED = "the %s of topic '%s' has changed from %s to %s since the job's 
 ---@param topic string
 ---@return string
 function input_formats.name_of(option, topic)
-  if type(option) == "table" then option = option[topic] end
-  return check.keyword(option) or BYTES
+  return check.keyword(records.named(option, topic)) or BYTES
 end
 
 -- Whether the script itself decides it, by an option or by its definition of the topic.
-local function is_named(script, option, topic)
-  local given = (script.unformatted or script)[option]
-  if type(given) == "table" then given = given[topic] end
+local function is_decided_by_script(script, option, topic)
+  local given = records.named((script.unformatted or script)[option], topic)
   local defined = declared.defined_in(script, topic)
   return given ~= nil or defined ~= nil and defined[CONFIGS[option]] ~= nil
 end
@@ -47,7 +46,7 @@ function input_formats.compare(script, option, topic, last)
   local name = input_formats.name_of(script[option], topic)
   if name == last.name then return "same" end
   local was_removed = name == BYTES and not last.may_be_declared
-  if was_removed or is_named(script, option, topic) then return "edited" end
+  if was_removed or is_decided_by_script(script, option, topic) then return "edited" end
   if not has_read(last.positions) then return "same" end
   return "declared", CHANGED:format(CONFIGS[option], topic, last.name, name, option, last.name)
 end
@@ -64,7 +63,7 @@ function input_formats.describe(script)
   for _, topic in ipairs(script.reads) do
     for _, option in ipairs(OPTIONS) do
       local name = input_formats.name_of(script[option], topic)
-      local mark = is_named(script, option, topic) and "" or "+"
+      local mark = is_decided_by_script(script, option, topic) and "" or "+"
       if name ~= BYTES then items[item_of(topic, option)] = mark .. name end
     end
   end

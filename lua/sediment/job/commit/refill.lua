@@ -13,7 +13,7 @@ local refill = {}
 
 local function topic_of(run, name)
   local store = run.options.store
-  return errors.unless("unknown_topic", raw.topic, store, name)
+  return raw.find_topic(store, name)
 end
 
 local function is_refilling(topic) return core.view_status(topic) == "refilling" end

@@ -71,7 +71,7 @@ local function discarded_tables(run, old)
   local store = run.options.store
   for _, name in ipairs(check.sorted_keys(old.outputs)) do
     local topic = is_discarded(run, name, marks)
-      and errors.unless("unknown_topic", raw.topic, store, name)
+      and raw.find_topic(store, name)
     if topic and has_records(topic, run.is_cluster, true) then table.insert(names, name) end
   end
   return names

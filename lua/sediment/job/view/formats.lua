@@ -12,15 +12,10 @@ formats.CHANGED = "the format of an input has changed"
 
 local NONE = {}
 
-local function is_named(script, name)
-  if type(script.format) == "table" then return script.format[name] ~= nil end
-  return script.format ~= nil
-end
-
 -- The rows of the job's own views are always JSON.
 local function declared_format(job, name)
   local script = job.run.script
-  if script.views[name] or is_named(script, name) then return nil end
+  if script.views[name] or records.named(script.format, name) ~= nil then return nil end
   return (core.declared_formats(job.run.source.topics[name]))
 end
 
