@@ -103,6 +103,14 @@ int sdm_table_published_state(sdm_table_file *f, sdm_table_state *out) {
   return 0;
 }
 
+bool sdm_table_is_empty(sdm_table_file *f) {
+  if (f->empty_commit != 0 && f->empty_commit == atomic_load(&f->page->commit)) return true;
+  sdm_table_state s;
+  if (sdm_table_published_state(f, &s) != 0 || s.keys != 0) return false;
+  f->empty_commit = sdm_table_commit_word(s.sequence);
+  return true;
+}
+
 int sdm_table_published_partition(sdm_table_file *f, uint32_t index, sdm_table_partition *out) {
   if (index >= f->header.partitions) return sdm_table_read_partition(f, index, out);
   for (;;) {

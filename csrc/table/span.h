@@ -31,6 +31,9 @@ int sdm_table_set_goals(sdm_table_file *f, const int64_t *goals, uint32_t count,
 int sdm_table_published_state(sdm_table_file *f, sdm_table_state *out);
 int sdm_table_published_partition(sdm_table_file *f, uint32_t index, sdm_table_partition *out);
 
+/* Whether no key is published. Returns false if the file is corrupt. */
+bool sdm_table_is_empty(sdm_table_file *f);
+
 /* A number that changes whenever something is published. */
 static inline uint64_t sdm_table_published_sequence(const sdm_table_state *s) {
   return s->span.is_open ? s->span.id - 1 : s->sequence;

@@ -121,6 +121,7 @@ typedef struct sdm_table_file { /* reference counted; for one thread at a time *
   _Atomic uint64_t *slots;
   uint8_t *heap;
   uint64_t key_seed;       /* the same for all files of a topic, so that keys keep their order */
+  uint64_t empty_commit;   /* the commit word at which it was last found empty, or 0 */
   uint64_t rejected_bytes; /* the last entry that did not fit */
   sdm_table_header header; /* a verified copy */
   sdm_table_state state;   /* the writer's working copy */

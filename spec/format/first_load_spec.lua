@@ -65,6 +65,27 @@ describe("formats that come later", function()
       assert.is_true(assert(store:kv "t"):get { "u1", 1 }.banned)
     end)
 
+    for _, format in ipairs { "string", "json" } do
+      it("make a miss fail once another handle has filled the shared file: " .. format, function()
+        local tables = {
+          assert(store:kv("t", { format = format })),
+          (assert(store:table("t", { shared = true, format = format }))),
+        }
+        for _, tbl in ipairs(tables) do assert.is_nil(tbl:get "u1") end
+        load "id,n"
+        assert.equal(3, assert(store:kv "t"):count())
+        for _, tbl in ipairs(tables) do assert.matches(REOPEN, failure(tbl.get, tbl, "u1")) end
+      end)
+    end
+
+    it("make the reads of a table in memory fail after its update has", function()
+      local memory = assert(store:table "t")
+      load "id,n"
+      assert.is_nil(memory:get "u1")
+      assert.is_nil((memory:update()))
+      assert.matches(REOPEN, failure(memory.get, memory, "u1"))
+    end)
+
     it("make a topic's handle fail", function()
       local topic = assert(store:topic "t")
       local follow = topic:records { follow = true }

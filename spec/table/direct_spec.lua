@@ -120,9 +120,13 @@ describe("a shared table on the system clock", function()
     end
     local counting = dofile "lua/sediment/table/shared/direct_calls.lua"
     core.table_incr = table_incr
+    -- Until a table has found a record, it awaits its formats, and the C calls decline writes.
+    local function give_record(tbl) assert(tbl:put("other", "x") and tbl:get "other") end
+    give_record(state)
     assert.is_false(counting.incr(state.map, false, "k", 0.5, { init = 0 }))
     assert.equal(has_ffi and 0 or 1, calls)
     local clocked = assert(select(2, support.begin {}):table("t", { shared = true }))
+    give_record(clocked)
     calls = 0
     assert.equal(1, select(6, counting.incr(clocked.map, false, "k", 1, { init = 0 })))
     assert.equal(1, calls)

@@ -25,6 +25,10 @@ local function get(kv)
   return inputs.for_each_key(CALLS, function(key) return kv:get(key) end)
 end
 
+local function miss(kv)
+  return inputs.for_each_key(CALLS, function(key) return kv:get(key) == nil end)
+end
+
 local function put(kv)
   return inputs.for_each_key(CALLS, function(key, value) return kv:put(key, value) end)
 end
@@ -94,6 +98,7 @@ return {
   table_row("JSON table", "table", inputs.clean_topic, JSON),
   table_row("JSON table, 12 partitions", "JSON table", twelve_partitions, JSON),
   kv_row("kv:get", "read floor", get),
+  kv_row("kv:get, empty", "kv:get", miss),
   kv_row("kv:get, JSON", "kv:get", get_object, JSON),
   kv_row("store:view, get", "kv:get, JSON", get_from_view, { format = "json", since = "1.0.0" }),
   kv_row("kv:put", "append", put),

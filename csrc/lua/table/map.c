@@ -93,6 +93,7 @@ static int map_entry(lua_State *L) {
   int rc = sdm_table_find(f, key, (size_t)key_size, &e);
   bool is_no_view = is_checked && m->topic->topic->entry.view_status <= SDM_VIEW_FILLED;
   if (!is_no_view && sdml_map_is_doubtful(m)) return -2;
+  if (sdml_map_needs_formats(m, f, rc)) return -2;
   if (rc != 1 || e.value_size > capacity) return rc == 0 ? -1 : -2;
   if (e.deadline != 0) {
     if (has_own_time || m->topic->store->has_clock) return -2;
@@ -200,6 +201,12 @@ static int map_is_writable(lua_State *L) {
   return 1;
 }
 
+/* map:await_formats(awaits) */
+static int map_await_formats(lua_State *L) {
+  sdml_map_check(L, 1)->awaits_formats = lua_toboolean(L, 2);
+  return 0;
+}
+
 /* map:attach(): moves on from a corrupt file, whose retired flag cannot be trusted */
 static int map_attach(lua_State *L) {
   sdm_table_attach(sdml_map_check(L, 1)->table);
@@ -233,6 +240,7 @@ void sdml_open_map(lua_State *L) {
                                      {"changes", map_changes},
                                      {"history", map_history},
                                      {"is_writable", map_is_writable},
+                                     {"await_formats", map_await_formats},
                                      {"attach", map_attach},
                                      {"step", map_step},
                                      {"stalled_ms", map_stalled_ms},

@@ -4,6 +4,7 @@
 -- (key_format.lua), so there it fails until the program opens it again. A job does that by itself.
 local codecs = require "sediment.table.values.codec"
 local errors = require "sediment.base.errors"
+local fields = require "sediment.table.fields"
 local first_load = require "sediment.topic.first_load"
 local formats = require "sediment.table.values.formats"
 local lazy = require "sediment.base.lazy"
@@ -18,7 +19,6 @@ local late_formats = {}
 ---@class sediment.table.declaration
 ---@field given table the program's options
 ---@field watch sediment.first_load.watch
----@field has_failed? boolean the last check has found formats that the table cannot take
 
 local NO_CODEC = { decode = false, encode = false }
 local ANY = "any"
@@ -35,11 +35,6 @@ function late_formats.set_codec(tbl, options, values)
   if options.is_declared_json then tbl.encode = declared_json(codec.encode) end
 end
 
-local function set_awaiting(tbl, awaits)
-  tbl.awaits_formats = awaits
-  tbl.checks_reads = awaits or tbl.updates_on_read or tbl.view_version ~= false
-end
-
 --- Call it before a local table first reads its topic.
 ---@param tbl sediment.table.fields
 ---@param given table the program's options
@@ -49,7 +44,7 @@ function late_formats.begin(tbl, given, value_name, key_name)
   local values, keys = table_options.inherited(given, ANY, ANY)
   if values ~= ANY and keys ~= ANY then return end
   tbl.declaration = { given = given, watch = { format = value_name, key_format = key_name } }
-  set_awaiting(tbl, true)
+  tbl.awaits_formats = true
 end
 
 --- Call it when the table has moved to a recreated topic.
@@ -57,7 +52,7 @@ end
 function late_formats.note_new_topic(tbl)
   if not tbl.declaration then return end
   tbl.declaration.watch.is_recreated = true
-  set_awaiting(tbl, true)
+  tbl.awaits_formats = true
 end
 
 local function take_values(tbl, found)
@@ -90,12 +85,13 @@ function late_formats.check(tbl)
   local has_read = tbl.map and tbl.source and (tbl.source:position(0) or 0) > 0
   local is_final = has_read or first_load.has_had_records(tbl.topic)
   local found = first_load.find(tbl.declaration.watch, tbl.topic)
-  tbl.declaration.has_failed = found and not take(tbl, found)
-  if tbl.declaration.has_failed then
+  tbl.rejects_formats = found ~= nil and not take(tbl, found)
+  fields.choose_checks(tbl)
+  if tbl.rejects_formats then
     return transient.fail(first_load.REOPEN:format(tbl.name), "policy")
   end
   if not is_final then return true end
-  set_awaiting(tbl, false)
+  tbl.awaits_formats = false
   if tbl.map then tbl:choose_paths() end
   return true
 end
@@ -108,9 +104,8 @@ end
 
 --- The same for a read, which raises its failures. A miss in an empty table needs no formats.
 ---@param tbl table
----@param value? string that the read has found
-function late_formats.before_read(tbl, value)
-  if not (value or tbl.declaration.has_failed) and is_empty(tbl) then return end
+function late_formats.before_read(tbl)
+  if not tbl.rejects_formats and is_empty(tbl) then return end
   errors.must(late_formats.check(tbl))
 end
 
