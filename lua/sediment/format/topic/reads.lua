@@ -2,8 +2,11 @@
 local check = require "sediment.base.check"
 local codec = require "sediment.format.topic.codec"
 local errors = require "sediment.base.errors"
+local lazy = require "sediment.base.lazy"
 local usage = require "sediment.base.usage"
 local watched_writes = require "sediment.base.watched_writes"
+
+local number_texts = lazy.require "sediment.format.number_texts"
 
 local reads = {}
 
@@ -40,6 +43,22 @@ local function decoding(read, formats, log, partition)
   end
 end
 
+-- A search for a tuple that finds nothing is repeated with numbers in the place of text.
+local function checking_text_ids(read, records, log, options)
+  local is_first = true
+  local function check_first(offset, ...)
+    local is_missed = is_first and not offset
+    is_first = false
+    for _, variant in ipairs(is_missed and number_texts.variants(options.key) or {}) do
+      for _ in records(log, check.copy_with(options, "key", variant)) do
+        usage.raise(number_texts.problem(watched_writes.name_of(log), variant))
+      end
+    end
+    return offset, ...
+  end
+  return function() return check_first(read()) end
+end
+
 ---@param records function
 ---@param log any a raw topic or a standalone partition
 ---@param given any the options
@@ -54,6 +73,8 @@ function reads.records(records, log, given, declared)
   end
   local read, _, _, reader = usage.pass("records", pcall(records, log, options))
   if not (formats.decode_key or formats.decode_value) then return read, nil, nil, reader end
+  local is_search = formats.key_format == "tuple" and type(options) == "table" and options.key
+  if is_search and not options.follow then read = checking_text_ids(read, records, log, options) end
   return decoding(read, formats, log, partition), nil, nil, reader
 end
 
