@@ -105,6 +105,16 @@ groups:
         annotations:
           summary: "Group {{ $labels.group }} may lose unread records of {{ $labels.topic }}"
 
+      # The topic grows until the group runs again. Raise `for` if a group runs less often.
+      - alert: SedimentRecordsHeld
+        expr: >-
+          sum without (partition) (sediment_consumer_group_held_records > 0
+            unless changes(sediment_consumer_group_offset[1h]) > 0)
+        for: 1d
+        labels: { severity: warning }
+        annotations:
+          summary: "Stopped group {{ $labels.group }} holds records of {{ $labels.topic }}"
+
       - alert: SedimentUnreadDeleted
         expr: increase(sediment_unread_deleted_records_total[1h]) > 0
         labels: { severity: critical }

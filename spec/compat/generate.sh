@@ -51,6 +51,7 @@ for name in tiered windows queue expiries holds reminders edited views modules a
     mirrored backups; do
     generate "$name-$version" "write_$name" closed
 done
+generate "tasks-$version" write_queue_holds closed
 generate "gap-$version" write_crash_gap closed
 generate "bookkeeping-$version" write_amounts closed
 [ "$version" -ne 5 ] || generate "lenient-$version" write_lenient closed

@@ -143,6 +143,22 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: sediment_consumer_group_held_records{group="g",topic="t",partition="0"}
+        values: 5+0x1500
+      - series: sediment_consumer_group_held_records{group="live",topic="t",partition="0"}
+        values: 5+0x1500
+      - series: sediment_consumer_group_offset{group="live",topic="t",partition="0"}
+        values: 0+1x1500
+    alert_rule_test:
+      - { alertname: SedimentRecordsHeld, eval_time: 23h }
+      - alertname: SedimentRecordsHeld
+        eval_time: 25h
+        exp_alerts:
+          - exp_labels: { severity: warning, group: g, topic: t }
+            exp_annotations: { summary: "Stopped group g holds records of t" }
+
+  - interval: 1m
+    input_series:
       - series: sediment_unread_deleted_records_total{topic="t",partition="0"}
         values: 7+0x29 9+0x90
     alert_rule_test:

@@ -3,6 +3,29 @@
 #include "base/clock.h"
 #include "log/read/reader.h"
 
+/* Whether compaction and scripts wait for a group. A table without a script waits only for queues
+** that need every record. Otherwise a stopped mirror would make it grow with each write. */
+static bool keeps_values(const sdm_holds *h, size_t i, const sdm_log_config *cfg) {
+  if (h->is_unknown || !(cfg->cleanup_policy & SDM_POLICY_COMPACT)) return true;
+  if (h->of[i].kind != SDM_READER_OTHER) return h->of[i].kind == SDM_READER_QUEUE;
+  return !h->is_table || cfg->policy_script[0] != '\0';
+}
+
+void sdm_holds_classify(sdm_holds *h, const sdm_log_config *cfg) {
+  for (size_t i = 0; i < h->count; i++) h->of[i].tombstones_only = !keeps_values(h, i, cfg);
+}
+
+int64_t sdm_values_held_from(const sdm_log_config *cfg) {
+  const sdm_holds *h = cfg->holds;
+  if (!cfg->has_groups) return INT64_MAX;
+  if (!h || h->is_unknown) return 0;
+  int64_t from = INT64_MAX;
+  for (size_t i = 0; i < h->count; i++) {
+    if (keeps_values(h, i, cfg)) from = sdm_min(from, sdm_max(h->of[i].committed, 0));
+  }
+  return from;
+}
+
 static int64_t count_by_reading(sdm_log *l, int64_t from, int64_t to) {
   sdm_reader *reader = NULL;
   sdm_record r;

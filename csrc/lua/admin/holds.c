@@ -27,6 +27,7 @@ void sdml_push_holds(lua_State *L, const sdm_holds *h) {
     lua_createtable(L, 0, 2);
     sdml_set_text(L, "group", sdm_hold_group(h, i));
     if (h->of[i].committed >= 0) sdml_set_int(L, "offset", h->of[i].committed);
+    if (h->of[i].tombstones_only) sdml_set_bool(L, "tombstones_only", true);
     lua_rawseti(L, -2, (int)i + 1);
   }
 }
@@ -38,10 +39,12 @@ static int peek(lua_State *L, sdm_holds *h) {
   sdm_log *log = NULL;
   int rc = sdm_topic_log(t->topic, partition, now, &log);
   if (rc == 0) sdm_holds_peek(t->topic->store, log, NULL, now, h);
+  sdm_holds_classify(h, &t->topic->config);
   return rc;
 }
 
-/* core.holds(topic, partition) -> { { group =, offset = } }; an unreadable commit has no offset */
+/* core.holds(topic, partition) -> { { group =, offset =, tombstones_only = } }; an unreadable
+** commit has no offset */
 static int holds(lua_State *L) {
   sdm_holds h = {0};
   int rc = peek(L, &h);

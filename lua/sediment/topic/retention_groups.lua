@@ -31,6 +31,17 @@ function retention_groups.behind(holds, to)
   return names[1] and names
 end
 
+--- The holds that compaction and scripts wait for.
+---@param holds table[] as from core.holds
+---@return table[]
+function retention_groups.on_values(holds)
+  local list = {}
+  for _, hold in ipairs(holds) do
+    if not hold.tombstones_only then list[#list + 1] = hold end
+  end
+  return list
+end
+
 --- "group 'a'" or "groups 'a', 'b'"
 ---@param names string[]
 ---@return string

@@ -125,4 +125,29 @@ steps.lapse = {
   end,
 }
 
+-- Overwrites one key of a table that has a queue. Returns the values that the queue has missed
+-- after a compaction.
+function remote.overwrite(worker, step)
+  local store, must = worker.store(), worker.must
+  local kv, topic = must(store:kv "mailbox"), must(store:topic "mailbox")
+  local queue, missed = must(store:queue("mailbox", { group = "postman" })), {}
+  for i = 1, step.count do
+    must(kv:put("k", "v" .. i))
+    missed["v" .. i] = true
+  end
+  must(topic:roll() and topic:compact { force = true })
+  queue:work(function(task) missed[task.value] = nil end, { timeout_ms = 0 })
+  must(queue:close() and kv:close())
+  return missed
+end
+
+steps.overwrite = {
+  weight = 1,
+  draw = function(r) return { process = draw.process(r), count = r:int(2, 5) } end,
+  run = function(world, step)
+    local missed = next(world:call(step.process, "overwrite", step))
+    if missed then fault("compaction removed the task %s of a queue", missed) end
+  end,
+}
+
 return { steps = steps, remote = remote }

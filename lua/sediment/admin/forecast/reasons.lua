@@ -32,6 +32,13 @@ local RULES = {
     "Run the group's consumer, move it with `sediment groups --seek`, or remove it from "
       .. "retention.groups.",
   },
+  compact_retention_groups = {
+    "Compaction and policy scripts remove no record that a group of retention.groups has not "
+      .. "read. <commits>.",
+    "retention.groups",
+    "Run the group's consumer, move it with `sediment groups --seek`, or remove it from "
+      .. "retention.groups.",
+  },
   unlimited = {
     "No time or size limit applies (cleanup.policy is '<cleanup.policy>').",
     "retention.ms",
@@ -206,11 +213,12 @@ end
 
 --- "Group 'a' has committed offset 5; group 'b' has no commit"
 ---@param forecast table
----@param to integer
+---@param run sediment.run
 ---@return string
-local function commits_before(forecast, to)
-  local parts = {}
-  for _, hold in ipairs(forecast.holds) do
+local function commits_before(forecast, run)
+  local parts, to = {}, run.to
+  local holds = run.action == "compact" and retention_groups.on_values(forecast.holds)
+  for _, hold in ipairs(holds or forecast.holds) do
     local state = forecast.holds_failure and "may not have read it"
       or hold.offset and ("has committed offset %.0f"):format(hold.offset)
       or "has no commit for this partition"
@@ -238,7 +246,7 @@ local function facts_of(run, forecast)
   return {
     size = units.size(size),
     local_size = units.size(local_size),
-    commits = commits_before(forecast, run.to),
+    commits = commits_before(forecast, run),
     tier_failure = forecast.tier_failure,
     newest = units.time(run.newest),
     blocker = ("%.0f"):format(blocker.base_offset),
