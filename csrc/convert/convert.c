@@ -23,8 +23,7 @@ static int give_id(sdm_topics_file *topics) {
 }
 
 void sdm_convert_retention(sdm_topic_entry *e, const sdm_saved_defaults *defaults) {
-  enum { WEEK_MS = 7 * 24 * 3600000 };
-  sdm_config_inherit_if_unset(&e->config, &defaults->configs, "retention.ms", WEEK_MS);
+  sdm_config_keep_former_retention(&e->config, &defaults->configs);
 }
 
 /* Saved as a topic's own, the former built-in values would override the store's later defaults. */

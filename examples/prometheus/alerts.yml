@@ -32,6 +32,16 @@ groups:
         annotations:
           summary: "{{ $labels.topic }}-{{ $labels.partition }} has over 1,000 segments"
 
+      - alert: SedimentStoreLimitUnreachable
+        expr: >-
+          sediment_store_limit_unenrolled == 1
+          or ignoring (topic) sediment_store_limit_unreachable == 1
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: >-
+            store.max.bytes cannot be reached{{ with $labels.topic }}; {{ . }} is not enrolled{{ end }}
+
       - alert: SedimentCleanerSlow
         expr: sediment_last_clean_seconds > 300
         for: 5m

@@ -15,6 +15,25 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: sediment_store_limit_unreachable{instance="a"}
+        values: 0+0x29 1+0x19 0+0x10
+      - series: sediment_store_limit_unenrolled{instance="a",topic="audit"}
+        values: _x30 1+0x19 stale
+      - series: sediment_store_limit_unreachable{instance="held"}
+        values: 0+0x29 1+0x19 0+0x10
+    alert_rule_test:
+      - { alertname: SedimentStoreLimitUnreachable, eval_time: 30m }
+      - alertname: SedimentStoreLimitUnreachable
+        eval_time: 45m
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: a, topic: audit }
+            exp_annotations: { summary: "store.max.bytes cannot be reached; audit is not enrolled" }
+          - exp_labels: { severity: warning, instance: held }
+            exp_annotations: { summary: "store.max.bytes cannot be reached" }
+      - { alertname: SedimentStoreLimitUnreachable, eval_time: 51m }
+
+  - interval: 1m
+    input_series:
       - series: sediment_last_clean_seconds{topic="t",partition="0"}
         values: 300+0x29 301+0x30
     alert_rule_test:

@@ -33,6 +33,8 @@ int sdm_clean_held(sdm_store *s, sdm_log *l, const sdm_log_config *cfg, const sd
                    int64_t now, sdm_compact_report *report);
 int sdm_retain_held(sdm_store *s, sdm_log *l, const sdm_log_config *cfg, int64_t now,
                     sdm_retain_report *report, sdm_losses *lost);
+int sdm_yield_held(sdm_store *s, sdm_log *l, const sdm_log_config *cfg, int64_t before, int64_t now,
+                   sdm_retain_report *report);
 int64_t sdm_retain_held_unless_busy(sdm_store *s, sdm_log *l, const sdm_log_config *cfg,
                                     int64_t now);
 

@@ -8,9 +8,10 @@ local MIB, BATCH_MAX = 1024 * 1024, 2147483647
 return function(topic, size, on_raised)
   -- The margin covers a codec that expands incompressible data.
   local needed = math.min(BATCH_MAX, math.ceil(size * 1.25 / MIB) * MIB)
-  local config, message, code = topic:config()
-  if not config then return nil, message, code end
   for _, name in ipairs { "max.message.bytes", "segment.bytes" } do
+    -- A derived segment.bytes rises with max.message.bytes, and so stays derived.
+    local config, message, code = topic:config()
+    if not config then return nil, message, code end
     if config[name] < needed then
       local done
       done, message, code = topic:alter { [name] = needed }

@@ -27,7 +27,7 @@ local positive = arguments.between(1, 1000000, "a number from 1 to 1,000,000")
 function plan.define(command)
   arguments.any_store(command)
   command:option("--retention-bytes", "The size limit per partition, such as 10GB."):argname "SIZE"
-  command:option("--segment-bytes", "The segment size. Default: 1GiB."):argname "SIZE"
+  command:option("--segment-bytes", "The segment size. Default: derived from the limit."):argname "SIZE"
   command
     :option("--partitions", "The number of partitions. Default: 1.")
     :argname("N")
@@ -49,11 +49,12 @@ local function calculate(given)
   end
   local valid, config = pcall(core.configs, {
     retention_bytes = given.retention_bytes,
-    segment_bytes = given.segment_bytes or "1GiB",
+    segment_bytes = given.segment_bytes,
     cleanup_policy = given.compact and "compact,delete" or "delete",
     index_interval_bytes = 4096,
   })
   if not valid then return nil, config, "usage" end
+  config["segment.bytes"] = core.segment_bytes(config)
   local partitions, replicas = given.partitions or 1, given.replication or 1
   local bound = capacity.bound(config, partitions * replicas)
   if not bound then
