@@ -10,6 +10,7 @@ enum { MAGIC_SIZE = 8, VERSION = 1, BODY = 96, CHECKSUM = 96, USED = 104 };
 enum { MARKS = 104, MARKS_CHECKSUM = 120, MARKS_END = 128 };
 enum { LATE = 128, LATE_CHECKSUM = 160, LATE_END = 168 };
 enum { GAP = 168, GAP_CHECKSUM = 184, GAP_END = 192 };
+enum { REMOVALS = 192, REMOVALS_CHECKSUM = 200, REMOVALS_END = 208 };
 [[gnu::nonstring]] static const char MAGIC[MAGIC_SIZE] = "SDMSTATE";
 
 static void encode_late_purges(const sdm_late_purges *late, uint8_t *slot) {
@@ -45,6 +46,18 @@ static sdm_crash_gap decode_crash_gap(const uint8_t *p, size_t size) {
   return (sdm_crash_gap){(int64_t)sdm_get64(p + GAP), (int64_t)sdm_get64(p + GAP + 8)};
 }
 
+static void encode_key_removals(int64_t count, uint8_t *slot) {
+  if (count == 0) return;
+  sdm_put64(slot + REMOVALS, (uint64_t)count);
+  sdm_put64(slot + REMOVALS_CHECKSUM, sdm_hash64(slot, REMOVALS_CHECKSUM));
+}
+
+static int64_t decode_key_removals(const uint8_t *p, size_t size) {
+  if (size < REMOVALS_END) return 0;
+  bool is_valid = sdm_get64(p + REMOVALS_CHECKSUM) == sdm_hash64(p, REMOVALS_CHECKSUM);
+  return is_valid ? (int64_t)sdm_get64(p + REMOVALS) : 0;
+}
+
 void sdm_state_encode(const sdm_state_file *s, uint8_t slot[SDM_STATE_SLOT]) {
   memset(slot, 0, SDM_STATE_SLOT);
   memcpy(slot, MAGIC, MAGIC_SIZE);
@@ -66,6 +79,7 @@ void sdm_state_encode(const sdm_state_file *s, uint8_t slot[SDM_STATE_SLOT]) {
   sdm_put64(slot + MARKS_CHECKSUM, sdm_hash64(slot, MARKS_CHECKSUM));
   encode_late_purges(&s->late_purges, slot);
   encode_crash_gap(s->crash_gap, slot);
+  encode_key_removals(s->key_removals, slot);
 }
 
 static sdm_expiry_marks decode_marks(const uint8_t *p, size_t size) {
@@ -101,6 +115,7 @@ bool sdm_state_decode(const uint8_t *bytes, size_t size, sdm_state_file *out) {
     if (valid) s.marks = decode_marks(bytes + at, size - at);
     if (valid) s.late_purges = decode_late_purges(bytes + at, size - at);
     if (valid) s.crash_gap = decode_crash_gap(bytes + at, size - at);
+    if (valid) s.key_removals = decode_key_removals(bytes + at, size - at);
     if (valid && s.sequence > out->sequence) *out = s;
     damaged = damaged || (!valid && !sdm_is_zeroed(bytes + at, have));
   }

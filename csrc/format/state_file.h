@@ -47,6 +47,7 @@ typedef struct sdm_state_file {
   sdm_expiry_marks marks;
   sdm_late_purges late_purges;
   sdm_crash_gap crash_gap;
+  int64_t key_removals;         /* log/key_removals.h */
   bool damaged;                 /* when read: cut, empty, or a slot has bytes and is not valid, which may have been the newer one */
 } sdm_state_file;
 

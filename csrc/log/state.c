@@ -65,7 +65,8 @@ static int write_slot(sdm_log *l, int64_t reserved_end, bool clean) {
                       .purge_floor = atomic_load(&c->purge_floor), .end = e->sealed_end, .position = e->position,
                       .cleaned_end = atomic_load(&c->cleaned_end), .first_append_ms = e->first_append_ms, .jitter_ms = e->jitter_ms,
                       .log_start = atomic_load(&c->log_start), .foreign_end = atomic_load(&c->foreign_end), .marks = marks_of(c),
-                      .late_purges = sdm_late_purges_load(c), .crash_gap = *sdm_control_crash_gap(c)};
+                      .late_purges = sdm_late_purges_load(c), .crash_gap = *sdm_control_crash_gap(c),
+                      .key_removals = atomic_load(&sdm_control_key_removals(c)->begun)};
   bool first = c->state_sequence == 0;
   bool created = first && sdm_fs_info_in(l->fs, l->dir, SDM_STATE_NAME, &(sdm_file_info){0}) == SDM_NOT_FOUND;
   bool is_implied = created && !clean && sdm_end_offset(e) == 0 && s.purge_floor < 0 && reserved_end <= SDM_IMPLIED_RESERVATION;
@@ -190,6 +191,10 @@ int sdm_log_count_late_purge(sdm_log *l, int64_t end) {
   rc = save_page(l);
   sdm_log_unlock_metadata(l);
   return rc;
+}
+
+int sdm_log_raise_key_removals(sdm_log *l, int64_t count) {
+  return raise_durably(l, &sdm_control_key_removals(l->control)->begun, count);
 }
 
 int sdm_log_raise_cleaned(sdm_log *l, int64_t end) { return raise_durably(l, &l->control->cleaned_end, end); }

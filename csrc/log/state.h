@@ -29,6 +29,9 @@ void sdm_log_state_adopt_marks(sdm_control *c, sdm_expiry_marks saved, int64_t e
 /* Durably counts a late purge (late_purges.h) of tombstones before the offset `end`. */
 int sdm_log_count_late_purge(sdm_log *l, int64_t end);
 
+/* Durably raises the count of begun key removals (key_removals.h). */
+int sdm_log_raise_key_removals(sdm_log *l, int64_t count);
+
 /* Renews the reservation before appends need it, without control->lock. */
 bool sdm_log_reservation_is_low(const sdm_log *l);
 int sdm_log_reserve_ahead(sdm_log *l);

@@ -76,4 +76,7 @@ int sdm_store_finish_deletions(sdm_store *s, int64_t now); /* of topics that are
 /* As sdm_topic_describe, after sdm_topic_check, which is a system call in a read-only store. */
 void sdm_topic_checked_describe(sdm_topic *t, size_t i, sdm_described *out);
 
+/* SDM_POLICY if the topic is neither compacted nor has a policy script of its own. */
+int sdm_topic_check_cleaned(const sdm_topic *t);
+
 #endif

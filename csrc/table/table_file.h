@@ -39,7 +39,8 @@ typedef struct sdm_table_partition {
   uint64_t last_hash;   /* its sdm_table_record_hash */
   uint64_t verified;    /* the incarnation that found it in the log; on a cluster, a time */
   uint64_t expire_from; /* the heap has no live entry of the partition before this byte */
-  uint64_t expiring;    /* 1 while expired versions remain */
+  uint32_t expiring;    /* 1 while expired versions remain */
+  uint32_t removals;    /* the count of log/key_removals.h before the first record was read */
   uint64_t checksum;
 } sdm_table_partition;
 

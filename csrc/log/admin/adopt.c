@@ -121,7 +121,7 @@ static int write_state(sdm_adoption *a) {
   sdm_state_file s = {.sequence = 1, .clean = true, .reserved_end = a->log_end, .purge_floor = floor, .end = a->log_end,
                       .position = a->last_size, .cleaned_end = a->log_end, .first_append_ms = a->last_size > 0 ? a->last_modified : -1,
                       .jitter_ms = sdm_draw_jitter(a->cfg), .log_start = a->log_start, .foreign_end = a->foreign_end, .marks = a->before.marks,
-                      .late_purges = a->before.late_purges};
+                      .late_purges = a->before.late_purges, .key_removals = a->before.key_removals};
   sdm_state_encode(&s, bytes + SDM_STATE_SLOT);        /* where sequence 1 belongs */
   return sdm_fs_replace(a->fs, a->to, SDM_STATE_NAME, bytes, sizeof bytes);
 }

@@ -219,6 +219,7 @@ static void look_after(backup *b) {
   sdm_control *c = b->log->control;
   b->state.purge_floor = atomic_load(&c->purge_floor);
   b->state.late_purges = sdm_late_purges_load(c);
+  b->state.key_removals = atomic_load(&sdm_control_key_removals(c)->begun);
   b->state.crash_gap = *sdm_control_crash_gap(c);
   b->state.cleaned_end = atomic_load(&c->cleaned_end);
   b->state.foreign_end = atomic_load(&c->foreign_end);

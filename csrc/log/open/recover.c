@@ -469,6 +469,8 @@ static void publish(recovery *r) {
   atomic_store(&c->purge_floor, floor);
   sdm_late_purges_store(c, r->state.late_purges);
   *sdm_control_crash_gap(c) = r->state.crash_gap;
+  atomic_store(&sdm_control_key_removals(c)->begun, r->state.key_removals);
+  atomic_store(&sdm_control_key_removals(c)->ended, r->state.key_removals);
   atomic_store(&c->dirty_since_ms, durable < r->end.sealed_end ? r->now : -1);
   atomic_store(&c->truncated_bytes, r->truncated);
   atomic_store(&c->corrupt_batches, r->corrupt);

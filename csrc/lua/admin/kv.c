@@ -34,6 +34,13 @@ static int claim_kind(lua_State *L) {
   return sdml_done(L, sdm_topic_claim_kind(sdml_topic_check(L, 1)->topic, kind));
 }
 
+/* core.script_removes_events(topic) -> boolean */
+static int script_removes_events(lua_State *L) {
+  sdml_topic *t = sdml_topic_check(L, 1);
+  lua_pushboolean(L, sdm_topic_script_removes_events(t->topic, sdml_last_now(t->store)));
+  return 1;
+}
+
 /* core.script_deletes_segments(topic) -> boolean */
 static int script_deletes_segments(lua_State *L) {
   sdml_topic *t = sdml_topic_check(L, 1);
@@ -45,6 +52,7 @@ const luaL_Reg sdml_kv_functions[] = {
     {"topic_kind", topic_kind},
     {"declared_formats", declared_formats},
     {"claim_kind", claim_kind},
+    {"script_removes_events", script_removes_events},
     {"script_deletes_segments", script_deletes_segments},
     {NULL, NULL},
 };

@@ -1,10 +1,12 @@
 #include "store/snapshot/snapshot_erase.h"
 
+#include <stdio.h>
 #include <string.h>
 
 #include "base/clock.h"
 #include "base/mem.h"
 #include "journal/journal.h"
+#include "store/key_removals.h"
 #include "store/snapshot/snapshot.h"
 #include "store/snapshot/snapshot_file.h"
 #include "store/table/erase.h"
@@ -20,6 +22,7 @@ typedef struct candidate {
   sdm_file_info info;
   int64_t now;
   bool force;
+  bool has_removed_keys; /* The topic has lost keys since the snapshot was written. */
 } candidate;
 
 /* Returns 1 if the snapshot may hold a value that the partition no longer has. */
@@ -27,7 +30,7 @@ static int is_stale_in(const candidate *c, int32_t partition, sdm_snapshot_place
   sdm_log *l;
   sdm_log_bounds log;
   if (place.position < 0 || place.checked == ERASED) return 0;
-  if (c->force) return 1;
+  if (c->force || c->has_removed_keys) return 1;
   int rc = sdm_topic_log(c->topic, partition, c->now, &l);
   if (rc == 0) rc = sdm_log_get_bounds(l, &log);
   if (rc != 0) return rc == SDM_UNKNOWN_PARTITION ? 1 : rc;
@@ -51,6 +54,16 @@ static int read_head(sdm_file *f, int64_t file_size, sdm_buf *bytes, sdm_snapsho
   return rc == 0 ? sdm_snapshot_head_decode(bytes->data, got, out) : rc;
 }
 
+/* The schema begins with the topic's count of key removals, unless that was 0 (table/FORMAT.md). */
+static int compare_removals(candidate *c, const sdm_snapshot_head *head) {
+  int64_t count = sdm_topic_key_removals(c->topic, c->now);
+  if (count <= 0) return (int)count;
+  char line[48];
+  size_t size = (size_t)snprintf(line, sizeof line, "removals %lld\n", (long long)count);
+  c->has_removed_keys = head->schema_size < size || memcmp(head->schema, line, size) != 0;
+  return 0;
+}
+
 /* Reads only the header, since this runs at every retention check. */
 static int is_stale(candidate *c, sdm_file *f) {
   sdm_buf bytes = SDM_BUF_INIT;
@@ -58,6 +71,7 @@ static int is_stale(candidate *c, sdm_file *f) {
   int rc = f->fs->info(f, &c->info);
   if (rc == 0 && c->info.modified_ms > c->now) rc = f->fs->set_modified(f, c->now);
   if (rc == 0) rc = read_head(f, c->info.size, &bytes, &head);
+  if (rc == 0) rc = compare_removals(c, &head);
   for (uint32_t p = 0; rc == 0 && p < head.partitions; p++) {
     rc = is_stale_in(c, (int32_t)p, sdm_snapshot_place_at(&head, p));
   }

@@ -6,9 +6,14 @@
 
 #define LOAD(field) atomic_load_explicit(&(field), memory_order_acquire)
 
+static uint32_t removals_of(sdm_control *c) {
+  return (uint32_t)LOAD(sdm_control_key_removals(c)->ended);
+}
+
 bool sdm_table_lags_by(sdm_log *log, const sdm_table_partition *p, int64_t records) {
   return p->position + records == sdm_log_visible_end(log) && p->start == sdm_log_start(log) &&
          p->purge_floor == LOAD(log->control->purge_floor) && p->checked >= p->position &&
+         p->removals == removals_of(log->control) &&
          p->verified == log->incarnation && sdm_log_check_page(log) == 0;
 }
 
@@ -22,7 +27,7 @@ static uint64_t sum_of_bounds(const sdm_topic *topic) {
     sdm_control *c = log->control;
     if (LOAD(c->deleted)) return 0;
     sum += (uint64_t)sdm_log_visible_end(log) + (uint64_t)LOAD(c->log_start) +
-           (uint64_t)(LOAD(c->purge_floor) + 2);
+           (uint64_t)(LOAD(c->purge_floor) + 2) + removals_of(c);
   }
   return sum;
 }
@@ -54,7 +59,7 @@ static __attribute__((noinline)) bool verify(sdm_table *t, sdm_topic *topic) {
     if (p.checked != p.position) e->seed = ~f->header.seed; /* A write could not advance both. */
     e->offsets[i] = p.position;
     e->starts += (uint64_t)p.start;
-    e->sum += (uint64_t)p.position + (uint64_t)p.start + (uint64_t)(p.purge_floor + 2);
+    e->sum += (uint64_t)p.position + (uint64_t)p.start + (uint64_t)(p.purge_floor + 2) + p.removals;
   }
   if (!sdm_table_is_latest(f, &e->state)) { /* The positions may belong to an open span. */
     e->seed = ~f->header.seed;

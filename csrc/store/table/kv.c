@@ -46,6 +46,16 @@ int sdm_topic_set_view_status(sdm_topic *t, sdm_view_status status) {
   return rc < 0 ? rc : sdm_topic_check(t);
 }
 
+bool sdm_topic_script_removes_events(sdm_topic *t, int64_t now) {
+  sdm_log *l;
+  sdm_policy *policy;
+  if (sdm_is_compacted(&t->config) || sdm_topic_log(t, 0, now, &l) < 0) return false;
+  if (sdm_policy_open(l, &t->config, &policy) < 0) return false;
+  bool asks_keys = sdm_policy_asks(policy, SDM_POLICY_ASKS_KEYS);
+  sdm_policy_close(policy);
+  return asks_keys;
+}
+
 bool sdm_topic_script_deletes_segments(sdm_topic *t, int64_t now) {
   const int64_t huge = INT64_C(1) << 52;
   sdm_policy_segment oldest = {

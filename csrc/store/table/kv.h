@@ -18,4 +18,7 @@ bool sdm_topic_script_deletes_segments(sdm_topic *t, int64_t now);
 /* Durably saves the status, unless the topic has it. */
 int sdm_topic_set_view_status(sdm_topic *t, sdm_view_status status);
 
+/* Whether the topic is not compacted, and its own policy script has a key function. */
+bool sdm_topic_script_removes_events(sdm_topic *t, int64_t now);
+
 #endif

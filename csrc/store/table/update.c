@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "log/key_removals.h"
 #include "log/read/reader.h"
 #include "store/in_place.h"
 #include "store/table/cut.h"
@@ -96,6 +97,11 @@ static int check_bounds(sdm_table *t, update *u, sdm_log *log, sdm_table_partiti
     return sdm_table_discard(
         t, sdm_fail(SDM_RESYNC, "compaction has removed unread tombstones from %s", log->dir));
   }
+  uint32_t removals = (uint32_t)sdm_log_key_removals(log);
+  if (p->last_offset >= 0 && p->removals != removals) {
+    return sdm_table_discard(t, sdm_fail(SDM_RESYNC, "keys were removed from %s", log->dir));
+  }
+  p->removals = removals;
   /* Compaction may have replaced a record with one past the goal. */
   if (action == SDM_SYNC_READ && place.reads > 0) return NEEDS_CUT;
   /* So may a record that is about to expire have a successor there. */

@@ -26,6 +26,8 @@ local backend = {}
 ---@field bounds fun(topic: any, p: integer, read_at?: number): ...
 --- A number that changes with any bound, or false if there is no cheap one.
 ---@field bounds_sum fun(topic: any): integer|false
+--- A count that rises when keys are removed without tombstones, if the log can do that.
+---@field key_removals? fun(topic: any): integer?, string?, string?
 ---@field is_current fun(map: any): boolean false unless a cheap check shows that it lacks nothing
 ---@field check_topic fun(topic: any): ... true unless a cheap check shows that it is gone
 ---@field ends fun(topic: any, count: integer): ... the log ends, with open transactions
@@ -124,6 +126,14 @@ end
 function backend.unless_closed(tbl, f, ...)
   if not tbl.log.waits_on_network then return f(tbl, ...) end
   return finish_call(tbl, pcall(f, tbl, ...))
+end
+
+--- Returns `log.key_removals`, or 0 if the log has none. It raises a failure.
+---@param tbl table
+---@return integer
+function backend.key_removals(tbl)
+  if not tbl.log.key_removals then return 0 end
+  return failures.must(tbl.log.key_removals(tbl.topic))
 end
 
 return backend

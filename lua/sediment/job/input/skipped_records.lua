@@ -1,6 +1,7 @@
 -- Notices when a run skips records because they were removed before it read them. It compares the
 -- offsets that are delivered. A job with a state then stops, and any other warns.
 local core = require "sediment.core"
+local partitions = require "sediment.job.input.partitions"
 local position = require "sediment.topic.position"
 local stop = require "sediment.job.commit.stop"
 
@@ -8,6 +9,8 @@ local DELETED = "%s-%d: offsets %.0f to %.0f were deleted before they were read"
 local SKIPS = "; the run skips these expired records"
 local COMPACTED = "compaction has removed records of topic '%s' before the job read " ..
   "them, so its results lack them; set min.compaction.lag.ms to the longest time between its runs"
+local REMOVED = "a policy script has removed records of topic '%s' before the job read them, " ..
+  "so its results lack them; add the job's group to retention.groups"
 
 ---@class sediment.job.skipped_records
 ---@field run sediment.job.run
@@ -45,14 +48,17 @@ local function check_compaction(self, topic, p, from, to)
   local start, log_end, _, cleaned = core.bounds(source:log(topic, p))
   if not start or to >= log_end then return end
   if math.max(from, start) >= math.min(to, cleaned) then return end
+  local remover = partitions.remover_of_events(source:log(topic, p))
+  if remover == "erase" then return end -- The results are meant to lack an erased key.
+  local message = (remover and REMOVED or COMPACTED):format(topic)
   local positions = self.run.positions
   if positions:needs_each_record() and positions:has_been_caught_up() then
     -- --keep-state leaves the position before a gap at the log end, but has accepted that gap.
     if to <= position.first_unchecked(positions:at(topic, p)) then return end
-    stop.for_skipped_records(COMPACTED:format(topic))
+    stop.for_skipped_records(message)
   end
   self.is_compacted[topic] = true
-  self.run.notify(COMPACTED:format(topic), "warning")
+  self.run.notify(message, "warning")
 end
 
 -- Reading has continued at `offset`, and will next at `after`. `starts` saves requests.

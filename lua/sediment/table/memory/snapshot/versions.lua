@@ -1,8 +1,8 @@
--- The part of a snapshot that only a table of several partitions needs: its home partitioning,
--- and its lists of versions. It precedes the schema (csrc/table/FORMAT.md).
+-- What precedes a snapshot's schema (csrc/table/FORMAT.md): the topic's count of key removals, and
+-- for a table of several partitions its home partitioning and its lists of versions.
 local saved_versions = {}
 
-local HEAD = "versions "
+local HEAD, REMOVALS = "versions ", "removals "
 
 local UNBOUNDED = { all = math.huge, none = -math.huge }
 local INTEGER = rawget(math, "type") and "%d" or "%.0f"
@@ -18,7 +18,8 @@ local function number_of(text) return tonumber(text) or UNBOUNDED[text] end
 ---@param tbl table
 ---@return string
 function saved_versions.encode(tbl)
-  if tbl.partitions == 1 then return "" end
+  local removals = tbl.removals > 0 and REMOVALS .. text_of(tbl.removals) .. "\n" or ""
+  if tbl.partitions == 1 then return removals end
   local home = tbl.home or { partitioner = "none", partitions = 0 }
   local lines = { ("%s %d "):format(home.partitioner, home.partitions) }
   lines[2] = text_of(tbl.forgotten_ms) .. "\n"
@@ -29,13 +30,20 @@ function saved_versions.encode(tbl)
     end
   end
   local text = table.concat(lines)
-  return HEAD .. #text .. "\n" .. text
+  return removals .. HEAD .. #text .. "\n" .. text
+end
+
+---@param sealed string
+---@return integer
+function saved_versions.removals(sealed)
+  return tonumber(sealed:match("^" .. REMOVALS .. "(%d+)\n")) or 0
 end
 
 ---@param sealed string
 ---@return string? text for `restore`
 ---@return string rest
 function saved_versions.split(sealed)
+  sealed = sealed:gsub("^" .. REMOVALS .. "%d+\n", "")
   local size, from = sealed:match("^" .. HEAD .. "(%d+)\n()")
   if not size then return nil, sealed end
   return sealed:sub(from, from + size - 1), sealed:sub(from + size)
