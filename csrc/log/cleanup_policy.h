@@ -10,7 +10,7 @@ static inline bool sdm_is_compacted(const sdm_log_config *c) {
 
 /* Whether the cleaner visits the topic. An event topic's own script may have a key function. */
 static inline bool sdm_is_cleaned(const sdm_log_config *c) {
-  return sdm_is_compacted(c) || (c->policy_script[0] && !c->remote_enable);
+  return sdm_is_compacted(c) || (c->sets_script && !c->remote_enable);
 }
 
 #endif

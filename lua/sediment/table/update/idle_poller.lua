@@ -242,6 +242,13 @@ function idle_poller.await(tbl, list, timeout_ms, busy_ms, owner)
   return came
 end
 
+-- Returns a test for added partitions and for keys that were removed without tombstones.
+local function change_test(tbl, count)
+  local topic, key_removals = tbl.topic, tbl.log.key_removals
+  local removals = key_removals(topic)
+  return function() return topic:partitions() ~= count or key_removals(topic) ~= removals end
+end
+
 --- The same for a record that the table has not read.
 ---@param tbl table
 ---@param deadline number by the monotonic clock
@@ -255,6 +262,7 @@ function idle_poller.await_unread(tbl, deadline, count)
     list[3 * p + 1], list[3 * p + 2] = tbl.topic, p
     list[3 * p + 3] = tbl.ends[p] or tbl.positions[p] or 0
   end
+  if tbl.log.key_removals and count > 0 then list.has_changed = change_test(tbl, count) end
   local notices_partitions = tbl.scheduler:can_yield() and list[1]
   local busy_ms = left
   if not notices_partitions then busy_ms = math.min(left, PARTITIONS_MS) end
