@@ -273,6 +273,9 @@ describe("retention.groups", function()
         assert(topic:alter { policy_script = script })
         for _, key in ipairs { "x", "y" } do topic:append(key, "1") end
         for _, key in ipairs { "x", "y" } do topic:append(key, nil) end
+        commit("a", 4)
+        assert(topic:roll() and topic:compact { force = true })
+        commit("a", 0)
         support.purge(topic)
         assert.equal("x- y-", support.words(topic:records()))
         commit("a", 3)
@@ -333,6 +336,7 @@ describe("retention.groups", function()
       begin { cleanup_policy = "compact,delete" }
       for _, key in ipairs { "p", "q", "r", "r", "r", "s" } do topic:append(key, "v") end
       topic:roll()
+      commit("a", 6)
       assert(topic:compact { force = true })
       topic:append("t", "v")
       commit("a", 1)
