@@ -7,7 +7,7 @@
 enum { A_KEY = 3 * sizeof(sdm_offset_slot) / 2 + sizeof(sdm_key_versions) };
 
 int sdm_versions_init(sdm_versions *v, size_t budget, double load_factor) {
-  *v = (sdm_versions){.limit = budget / A_KEY + 1};
+  *v = (sdm_versions){.limit = budget / A_KEY + 1, .slice = SDM_ALL_KEYS};
   size_t map = budget - budget / A_KEY * sizeof(sdm_key_versions);
   return sdm_offset_map_init(&v->map, map < SDM_OFFSET_MAP_LEAST ? SDM_OFFSET_MAP_LEAST : map, load_factor);
 }
@@ -18,21 +18,28 @@ void sdm_versions_free(sdm_versions *v) {
   *v = (sdm_versions){0};
 }
 
-static int too_many(const sdm_versions *v) {
-  return sdm_fail(SDM_POLICY, "there are more than %zu keys, and a policy script needs all of them in memory; raise log.cleaner.dedupe.buffer.size", v->count);
+static int overflow(sdm_versions *v) {
+  v->is_full = true;
+  return sdm_no_memory();
 }
 
 static struct sdm_hash128 hash_of(const sdm_record *r) { return sdm_hash128(r->key, (size_t)r->key_size); }
 
 static int add(sdm_versions *v, const sdm_record *r, sdm_key_versions **out) {
-  if (v->count >= v->limit) return too_many(v);
+  if (v->count >= v->limit) return overflow(v);
   sdm_key_versions *keys = sdm_grown(v->keys, v->count, &v->capacity, sizeof *keys);
   if (!keys) return sdm_no_memory();
   v->keys = keys;
-  if (!sdm_offset_map_put(&v->map, hash_of(r), (int64_t)v->count)) return too_many(v);
+  if (!sdm_offset_map_put(&v->map, hash_of(r), (int64_t)v->count)) return overflow(v);
   *out = &keys[v->count++];
   **out = (sdm_key_versions){0};
   return 0;
+}
+
+bool sdm_versions_cover(const sdm_versions *v, const sdm_record *r) {
+  if (v->slice.first == 0 && v->slice.last == UINT64_MAX) return true;
+  uint64_t hash = hash_of(r).hi;
+  return hash >= v->slice.first && hash <= v->slice.last;
 }
 
 sdm_key_versions *sdm_versions_find(const sdm_versions *v, const sdm_record *r) {

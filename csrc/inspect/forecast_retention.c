@@ -128,6 +128,14 @@ int sdm_forecast_retention(const sdm_survey *s) {
   return predict_all(s);
 }
 
+int64_t sdm_forecast_retained_from(const sdm_forecast *f) {
+  int64_t start = 0;
+  for (size_t i = 0; i < f->count && f->segments[i].expires_at <= f->now; i++) {
+    start = f->segments[i].next_offset;
+  }
+  return start;
+}
+
 /* A rewrite shrinks and merges segments, and an emptied one ages from its modification time. */
 void sdm_forecast_retention_after_rewrite(const sdm_survey *s) {
   sdm_forecast *f = s->out;

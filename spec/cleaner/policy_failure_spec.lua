@@ -153,17 +153,6 @@ describe("a policy script", function()
       assert.equal("policy script 'p': the script itself is expected, not the name of its file", message)
     end)
 
-    it("has more keys than there is memory for", function()
-      local topic = scripted("return { key = function() return 'compact' end }",
-        nil, { options = { ["log.cleaner.dedupe.buffer.size"] = 1000, ["log.cleaner.threads"] = 1 } })
-      for i = 1, 100 do topic:append("k" .. i, "v") end
-      for i = 1, 100 do topic:append("k" .. i, "w") end
-      topic:roll()
-      local _, message, code = topic:compact { force = true }
-      assert.same({ "policy", true }, { code, message:find("log.cleaner.dedupe.buffer.size", 1, true) ~= nil })
-      assert.equal(200, #support.collect(topic:records()))
-    end)
-
     it("cannot reach another call's state, nor the program's", function()
       local topic, store = scripted "n = 0 return { key = function() n = n + 1 if n > 2 then error 'third' end end }"
       segment(topic, "a=1 b=1")

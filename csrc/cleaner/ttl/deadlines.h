@@ -35,6 +35,8 @@ int sdm_deadlines_expire(sdm_deadlines *d, sdm_log *l, int64_t now);
 /* Does all such steps for the records in [from, to). The caller has borrowed the disk reserve. */
 int sdm_deadlines_expire_range(sdm_deadlines *d, sdm_log *l, int64_t from, int64_t to, int64_t now);
 
+int64_t sdm_deadlines_count_expired(const sdm_deadlines *d, int64_t now);
+
 /* Drops the entries below the log start. */
 void sdm_deadlines_drop_before(sdm_deadlines *d, int64_t start);
 
