@@ -67,6 +67,7 @@ bench:  ## run the local benchmarks, against the machine's limits and other stor
 	@$(MAKE) bench-lookups
 	@$(MAKE) bench-wakeups
 	@$(MAKE) bench-flushes
+	@$(MAKE) bench-limits
 	@$(MAKE) bench-nginx
 	@$(MAKE) bench-shipping
 
@@ -200,6 +201,13 @@ bench-wakeups:  ## measure idle wake-ups and the delay of a tailing reader
 	@$(MAKE) $(PARALLEL) built
 	@eval "$$(sh tools/env.sh '$(LUAJIT)')"; \
 	  LUA_PATH="spec/?.lua;spec/support/?.lua;$$LUA_PATH" '$(LUAJIT)' bench/wakeups/init.lua
+
+.PHONY: bench-limits
+bench-limits:  ## measure how far a writer exceeds retention.bytes and store.max.bytes (SECONDS=10)
+	@$(CHECK_NUMBERS)
+	@$(MAKE) $(PARALLEL) built
+	@mkdir -p build/bench/data; eval "$$(sh tools/env.sh '$(LUAJIT)')"; \
+	  '$(LUAJIT)' bench/limits.lua build/bench/data '$(or $(SECONDS),10)'
 
 .PHONY: bench-flushes
 bench-flushes:  ## measure what the syncs of 1,000 busy partitions cost other work (SECONDS=10)

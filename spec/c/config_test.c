@@ -68,6 +68,7 @@ TEST(rows_have_their_defaults_and_ascend) {
     { "min.compaction.lag.ms", "0" }, { "partitioner", "murmur2" }, { "policy.interval.ms", "3600000" }, { "policy.script", "" }, { "preallocate", "0" },
     { "remote.log.copy.disable", "0" }, { "remote.log.delete.on.disable", "0" }, { "remote.storage.enable", "0" }, { "retention.bytes", "-1" }, { "retention.groups", "" }, { "retention.ms", "-1" },
     { "segment.bytes", "1073741824" }, { "segment.index.bytes", "10485760" }, { "segment.jitter.ms", "0" }, { "segment.ms", "604800000" },
+    { "store.max.bytes", "-1" },
   };
   CHECK_INT(sizeof expected / sizeof *expected, SDM_CONFIGS);
   for (size_t i = 0; i < SDM_CONFIGS; i++) {

@@ -3,6 +3,7 @@
 */
 #include "base/mem.h"
 #include "sim/disk.h"
+#include "store/limit/usage.h"
 #include "store/open.h"
 #include "catalog/store.h"
 #include "test.h"
@@ -261,6 +262,63 @@ TEST(a_crash_while_opening_hides_no_torn_tail) {
   sim_set_hook(c.disk, NULL, NULL);
   CHECK(c.states > 100);
   check_tail(sim_death(c.disk), T0);
+  die(&o);
+  sim_free(c.disk);
+}
+
+/* ---- store.max.bytes ---- */
+
+enum { LIMITED_SEGMENTS = 6, YIELDED_SEGMENTS = 3, LIMITED_VALUE_BYTES = 20000 };
+
+/* Each segment has one record, so the records from the log start on must all be there. */
+static void check_suffix(opened *o, int64_t latest_start) {
+  sdm_reader *r = NULL;
+  sdm_record record;
+  int64_t next = sdm_log_start(o->log);
+  CHECK(next <= latest_start);
+  if (!CHECK_INT(sdm_reader_open(o->log, next, SDM_TO_END, 0, &r), 0)) return;
+  while (sdm_reader_next(r, &record) == 1) CHECK_INT(record.offset, next++);
+  CHECK_INT(next, LIMITED_SEGMENTS);
+  sdm_reader_close(r);
+}
+
+/* The next maintenance finishes the deletion. A disk reserve that was not durable changes the store's size, so it may stop sooner. */
+static void check_limited(sim_disk *d, int64_t now) {
+  opened o;
+  sdm_maintain_report report = {0};
+  if (open_store(d, NULL, now, &o)) {
+    check_suffix(&o, YIELDED_SEGMENTS);
+    CHECK_INT(sdm_store_maintain(o.store, now, &report), 0);
+    CHECK_INT(report.failed, 0);
+    check_suffix(&o, YIELDED_SEGMENTS);
+  }
+  die(&o);
+  sim_free(d);
+}
+
+TEST(the_store_limit_takes_only_the_oldest_segments) {
+  static char value[LIMITED_VALUE_BYTES + 1];
+  sdm_setting enrolled = integer("retention.bytes", 1000000000);
+  crashes c = {.disk = sim_new(), .now = T0, .check = check_limited};
+  sdm_maintain_report report = {0};
+  sdm_usage usage = {0};
+  opened o;
+  if (!open_store(c.disk, &(sdm_settings){&enrolled, 1}, T0, &o)) return;
+  memset(value, 'v', LIMITED_VALUE_BYTES);
+  for (int i = 0; i < LIMITED_SEGMENTS; i++) {
+    put(&o, "k", value, T0);
+    roll(&o, T0);
+  }
+  flush(&o, T0);
+  CHECK_INT(sdm_store_maintain(o.store, T0, &report), 0);
+  CHECK_INT(sdm_usage_of_store(o.store, &usage), 0);
+  sdm_setting limit = integer("store.max.bytes", usage.lasting - (2 * YIELDED_SEGMENTS - 1) * LIMITED_VALUE_BYTES / 2);
+  CHECK_INT(sdm_store_set_defaults(o.store, &(sdm_settings){&limit, 1}), 0);
+  sim_set_hook(c.disk, crash_before_call, &c);
+  CHECK_INT(sdm_store_maintain(o.store, T0, &report), 0);
+  sim_set_hook(c.disk, NULL, NULL);
+  CHECK_INT(report.segments, YIELDED_SEGMENTS);
+  CHECK(c.states > 100);
   die(&o);
   sim_free(c.disk);
 }

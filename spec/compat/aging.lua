@@ -12,6 +12,23 @@ local store = assert(require("sediment").open(arg[1], {
   options = { ["remote.storage.url"] = arg[2], ["offsets.retention.minutes"] = 10080 },
 }))
 
+-- The exception: a topic whose segments follow from its retention may lose records sooner, though
+-- never before that retention. Setting the former sizes shows that nothing else has changed.
+local FORMER = { ["segment.ms"] = 7 * DAY, ["segment.bytes"] = 1073741824 }
+
+for _, name in ipairs(assert(store:topics())) do
+  local topic = assert(store:topic(name))
+  local described = assert(topic:describe())
+  for config, value in pairs(FORMER) do
+    if described[config].source == "derived" then
+      local is_former = config == "segment.ms" and described["retention.ms"].value == 7 * DAY
+        and described["retention.ms"].source == "store" and not store:defaults()["retention.ms"]
+      assert(not is_former, "the former retention has derived a segment.ms")
+      assert(topic:alter { [config] = value })
+    end
+  end
+end
+
 local function each_record(visit)
   for _, name in ipairs(assert(store:topics())) do
     local topic = assert(store:topic(name))

@@ -60,4 +60,5 @@ generate "bookkeeping-$version" write_amounts closed
 [ "$version" -le 5 ] || generate "formats-$version" write_formats closed
 [ "$version" -le 5 ] || generate "decoded-$version" write_job_formats closed
 [ "$version" -le 5 ] || generate "origins-$version" write_origins closed
+[ "$version" -le 5 ] || generate "limits-$version" write_limits closed
 [ "$version" -le 5 ] || generate "loaded-$version" write_loaded closed

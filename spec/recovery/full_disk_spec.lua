@@ -24,6 +24,21 @@ describe("on a full disk", function()
     assert.equal(0, store:maintain().files_deleted)    -- A full disk would not wait for the delay.
   end)
 
+  it("frees space for store.max.bytes", function()
+    if not mounted then return pending "needs the right to mount" end
+    local store = support.open(path)
+    local topic = assert(store:topic("t", { segment_bytes = 100000, retention_bytes = "1GB" }))
+    local value = ("x"):rep(20000)
+    while topic:append("k", value) do end
+    disk.run(("cat /dev/zero > '%s/filler' 2> /dev/null"):format(folder))
+    local latest = topic:latest()
+    assert(store:set_defaults { store_max_bytes = "1MB" })
+    assert(store:maintain().segments > 0)
+    assert.equal(latest - topic:earliest(), #support.contents(topic))
+    assert.is_true(topic:earliest() < latest - 10)
+    assert.equal(latest, topic:append("k", value))
+  end)
+
   local CONFIG = { segment_bytes = 100000, retention_ms = -1, file_delete_delay_ms = 60000 }
   local kept                                             -- what was acknowledged: value by offset
 
