@@ -9,7 +9,7 @@ local MINUTE, DAY = 60000, 86400000
 
 -- background = false: retention and compaction happen when the script says so. A service leaves it out, and a thread does them.
 local store = assert(sediment.open(folder, { background = false }))
-local readings = assert(store:topic("readings", { retention_ms = "1d", segment_ms = "1h" }))
+local readings = assert(store:topic("readings", { retention_ms = "1d" }))
 local latest = assert(store:topic("latest", { cleanup_policy = "compact", delete_retention_ms = "1h" }))
 
 -- Calls `handle` with each reading that the job `name` has not seen. After a crash, a job without

@@ -7,7 +7,7 @@ local requests
 
 function access_log.open(folder)
   local store = assert(sediment.open(folder))
-  requests = assert(store:topic("requests", { retention_ms = "1d", retention_bytes = "1GiB", segment_bytes = "64MiB" }))
+  requests = assert(store:topic("requests", { retention_ms = "1d", retention_bytes = "1GiB" }))
 end
 
 -- A malformed request has no method or URI. Control characters would break the lines of the event stream.

@@ -15,7 +15,7 @@ function edge.open(directory)
   store = assert(sediment.open(directory))
   -- Unsent requests outlast retention_ms. Only the size cap of a partition deletes them.
   requests = assert(store:topic("requests", {
-    partitions = 4, segment_bytes = "64MiB",
+    partitions = 4,
     retention_ms = "1d", retention_bytes = "1GiB", retention_groups = id,
   }))
   -- It must accept whatever the cluster has, even while this machine's clock is behind.

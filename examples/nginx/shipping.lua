@@ -11,7 +11,7 @@ local requests
 function shipping.start()
   requests = assert(store:topic("requests", {
     format = "json", retention_ms = "1h", retention_groups = { "ship" },
-    retention_bytes = "10GiB", segment_bytes = "64MiB",
+    retention_bytes = "10GiB",
   }))
   assert(store:job(script))
 end

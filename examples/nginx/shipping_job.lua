@@ -2,7 +2,7 @@
 local HOST, PORT, PATH = "127.0.0.1", 8686, "/logs"
 local TIMEOUT_MS = 5000 -- A reload waits for the call that is in progress.
 local REJECTS_FOR_GOOD = { [400] = true, [422] = true }
-local REJECTED = { retention_ms = "30d", retention_bytes = "10GiB", segment_bytes = "64MiB" }
+local REJECTED = { retention_ms = "30d", retention_bytes = "10GiB" }
 local HEAD = "POST %s HTTP/1.1\r\nHost: %s\r\nContent-Type: application/x-ndjson\r\n" ..
   "Content-Length: %d\r\nConnection: close\r\n\r\n"
 

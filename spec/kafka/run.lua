@@ -13,7 +13,10 @@ local broker = {}                                           -- the store's optio
 local partition, partitions = 0, nil                        -- which one is looked at; how many, if the script says so
 
 -- These are Kafka's values where the built-in ones differ and decide what is deleted.
-local KAFKA_DEFAULTS = { retention_ms = "7d", max_compaction_lag_ms = 9007199254740992 }
+local KAFKA_DEFAULTS = {
+  retention_ms = "7d", max_compaction_lag_ms = 9007199254740992,
+  segment_ms = "7d", segment_bytes = "1GiB", -- Otherwise they would follow from the retention.
+}
 
 local function out(...) io.write(string.format(...), "\n") end
 
