@@ -22,16 +22,16 @@ steps.erase = {
     })
   end,
   run = function(world, step, topic)
+    if not topic.compact then return "skipped" end -- event_keys.lua erases from an event topic.
     if step.unknown then step.key = "unknown" end
     local old, done = model.values(topic)[step.key]
     jobs.erasing(world, topic, step.key)
     if step.command then
       local words = { "erase", topic.name, step.key, "--store", "store" }
-      done = world:command(words, not topic.compact, step.crash)
+      done = world:command(words, false, step.crash)
     else
-      done = world:call(step.process, "erase", step, { policy = not topic.compact }, step.crash)
+      done = world:call(step.process, "erase", step, {}, step.crash)
     end
-    if not topic.compact then return end
     local now = world:time(not step.command and step.process)
     local function append(r) return r.key == step.key and not r.value end
     world:observe(topic, { append = append, now = now, clean = now })
