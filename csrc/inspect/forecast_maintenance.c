@@ -1,5 +1,6 @@
-/* What one maintenance at the forecast's time does before retention, in its order: it deletes
-** expired keys, rolls the active segment if that is due, and compacts. */
+/* What one maintenance at the forecast's time does besides retention: it deletes expired keys,
+** rolls the active segment if that is due, and cleans. A compacted topic is cleaned before its
+** retention, and an event topic after it. */
 #include "cleaner/tombstone.h"
 #include "cleaner/ttl/deadlines.h"
 #include "inspect/forecast_keys.h"
@@ -40,6 +41,7 @@ static int preview_cleaning(const sdm_survey *s, sdm_preview *out) {
     out->marks[i].offset = sdm_max(out->marks[i].offset, retained_from);
   }
   sdm_trial t = {.until = INT64_MAX, .marks = out->marks, .mark_count = out->count};
+  if (!sdm_is_compacted(&s->cfg)) t.assumed_start = retained_from;
   int rc = s->policy ? sdm_forecast_judgement(s, &t) : preview_plain(s, &t);
   out->rewrites = t.run.has_rewritten;
   out->freed_bytes = t.freed_bytes;

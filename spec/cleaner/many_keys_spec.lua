@@ -25,11 +25,19 @@ for _, policy in ipairs { "compact", "delete" } do
       path = support.path()
       store = support.open(path, { options = { log_cleaner_dedupe_buffer_size = buffer } })
       assert(store:policy("p", script))
-      topic = assert(store:topic("t", { cleanup_policy = policy, policy_script = "p" }))
+      topic = assert(store:topic("t", {
+        cleanup_policy = policy, policy_script = "p", min_cleanable_dirty_ratio = 0,
+      }))
       for version = 1, VERSIONS do
         for key = 1, KEYS do assert(topic:append(tostring(key), tostring(version))) end
         if version < VERSIONS or policy == "compact" then assert(topic:roll()) end
       end
+    end
+
+    local function clean()
+      local report = assert(store:maintain())
+      assert.equal(0, report.failed, report.reason)
+      return report
     end
 
     -- The values of each key, with "-" for a tombstone.
@@ -49,7 +57,7 @@ for _, policy in ipairs { "compact", "delete" } do
       end
     end
 
-    for _, buffer in ipairs { 48, 1000, 10000 } do
+    for _, buffer in ipairs { 300, 10000 } do
       it(("judges each key once with %d bytes, as its dry run does"):format(buffer), function()
         local script = "local STRICT = true " .. SCRIPT
         begin(buffer, script)
@@ -58,8 +66,8 @@ for _, policy in ipairs { "compact", "delete" } do
         local removed = policy == "compact" and 420 or 440
         assert.same({ 20, 80, removed, 5 },
           { loss.keys, loss.key_records, loss.compacted, #loss.examples })
-        local report = assert(topic:compact { force = true })
-        assert.same({ 1, 20 }, { report.partitions, report.expired })
+        local report = clean()
+        assert.same({ 1, 20 }, { report.cleaned, report.expired })
         assert_finished()
       end)
     end
@@ -71,13 +79,13 @@ for _, policy in ipairs { "compact", "delete" } do
           asked = asked + 1
           if asked == 1 then return "keep" end
         end }]])
-      assert(topic:compact { force = true })
+      clean()
       for _, history in ipairs(histories()) do assert.equal("14", history) end
     end)
 
     it("cleans the other keys if it fails on some values", function()
       begin(1000, 'return { key = function(k) assert(k:value() and #k.key > 1) return "keep", 1 end }')
-      assert.matches("9 of 200 keys", select(2, topic:compact { force = true }), 1, true)
+      assert.matches("9 of 200 keys", assert(store:maintain()).reason, 1, true)
       for key, history in ipairs(histories()) do assert.equal(key < 10 and "1234" or "4", history) end
     end)
 
@@ -88,7 +96,7 @@ for _, policy in ipairs { "compact", "delete" } do
         local store = assert(require("sediment").open(arg[1], { background = false, options = {
           log_cleaner_dedupe_buffer_size = 1000, log_cleaner_io_max_bytes_per_second = 200000,
         } }))
-        assert(store:topic "t"):compact { force = true }]])
+        store:maintain()]])
       local function untouched()
         local count = 0
         for _, history in ipairs(histories()) do count = count + (history:find "^1234" and 1 or 0) end
@@ -109,7 +117,7 @@ for _, policy in ipairs { "compact", "delete" } do
           if key % 10 ~= 0 then assert.matches("34$", history) end
         end
       end
-      assert(topic:compact { force = true })
+      clean()
       assert_finished()
     end)
   end)

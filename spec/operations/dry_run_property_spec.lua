@@ -74,7 +74,6 @@ local function build(r)
     write(r, topic, has_ttl)
     if r:chance(0.2) then assert(store:maintain()) end
   end
-  if r:chance(0.15) then assert(store:set_defaults { store_max_bytes = "1MB" }) end
   return store, topic, config
 end
 
@@ -90,14 +89,17 @@ local function check(seed)
   local commits = commit(r, store, topic)
   local at = support.now + r:pick { 0, 3, 30, 100, 300 } * HOUR
   local before, row = records_of(topic, commits), NOTHING
-  for _, each in ipairs(maintenance.plan(store, at)) do
+  for _, each in ipairs((maintenance.plan(store, at))) do
     if each.topic == "t" then row = each end
   end
   support.now = at
   local report = assert(store:maintain())
-  if row.estimate then return false end
   local gone, unread, added = compare(before, records_of(topic, commits))
-  local label = ("seed %d"):format(seed)
+  local label = ("%s, script %q, retention %s and %s"):format(config.cleanup_policy,
+    config.policy_script, config.retention_ms, config.retention_bytes)
+  local only_expires = config.policy_script == "" and config.cleanup_policy == "compact"
+  if only_expires then assert.equal(added, row.expired_keys, label) end
+  if row.estimate then return false end
   assert.equal(gone, row.records + row.script_records + row.compacted_records + row.limit_records,
     label)
   assert.equal(report.expired, row.script_keys, label)
@@ -123,5 +125,31 @@ describe("the dry run of maintenance", function()
     end
     assert.equal("", table.concat(failures, "\n"))
     assert.is_true(exact > SEEDS / 4)
+  end)
+
+  it("equals what store.max.bytes takes after retention", function()
+    local taken = 0
+    for seed = 1, SEEDS / 10 do
+      local r, store, topics = Random.new(seed), support.open(), {}
+      for i, retention in ipairs { "1d", -1, -1 } do
+        topics[i] = assert(store:topic("t" .. i, {
+          retention_ms = retention, retention_bytes = i < 3 and "1GB" or -1,
+        }))
+      end
+      for _ = 1, 30 do
+        local topic = topics[r:pick { 1, 1, 2, 2, 2, 3 }]
+        support.now = support.now + 2 * HOUR
+        for _ = 1, r:int(1, 3) do assert(topic:append("k", ("x"):rep(100000))) end
+        assert(topic:roll())
+      end
+      assert(store:set_defaults { store_max_bytes = r:int(2, 5) .. "MB" })
+      local announced = { t1 = 0, t2 = 0, t3 = 0 }
+      for _, row in ipairs((maintenance.plan(store))) do
+        announced[row.topic], taken = row.records + row.limit_records, taken + row.limit_records
+      end
+      assert(store:maintain())
+      assert.same(announced, { t1 = topics[1]:earliest(), t2 = topics[2]:earliest(), t3 = 0 })
+    end
+    assert.is_true(taken > 0)
   end)
 end)

@@ -14,6 +14,7 @@ local unpack = table.unpack or unpack
 
 local ORDER = "compaction comes first, and can change what retention deletes"
 local EXPIRY = "keys expire before the script sees them"
+local VALUES = "compaction may also remove the values of the expired keys"
 local REMOTE = "the deadlines in the remote tier were not read"
 local MOVED = "a key counts in each partition that has a value of it"
 
@@ -59,11 +60,15 @@ local function add_rules(rules, forecast)
   end
 end
 
---- Whether retention may come to another result once the segments were rewritten.
+--- Whether retention may come to another result after compaction. A script's tombstones also
+--- change the size and the age of the log.
 ---@param forecast table
 ---@param cut sediment.cut
 ---@return boolean
 local function is_reordered(forecast, cut)
+  if not forecast.compacts then return false end
+  local script = forecast.script
+  if script and script.keys > 0 then return forecast.deletes or script.asks_segments end
   return forecast.preview.rewrites and cut.segments > 0
 end
 
@@ -75,6 +80,7 @@ local function doubt_of(forecast, cut)
   if is_reordered(forecast, cut) then return ORDER end
   if preview.has_unread_deadlines then return REMOTE end
   if script and preview.expired_keys > 0 then return EXPIRY end
+  if preview.expired_keys > 0 and forecast.compacts then return VALUES end
   if script and script.has_moved_keys and script.keys > 0 then return MOVED end
   return nil
 end
