@@ -42,7 +42,7 @@ $(O)/spec/flush_waiters_thread_test: TEST_WRAP := -Wl,--wrap=sdm_futex_wait_bits
 
 # ---- crashes on a simulated disk ----
 
-SIM_MAINS := transactions policies expiry owners tiering tables table_steps checkpoints torture flips errors syscalls
+SIM_MAINS := event_keys transactions policies expiry owners tiering tables table_steps checkpoints torture flips errors syscalls
 SYSCALLS  := open openat pread pwrite fdatasync fsync ftruncate fallocate fstat fstatat futimens fcntl mmap msync renameat linkat unlinkat mkdirat syscall
 SIM_OBJ := $(patsubst spec/sim/%.c,$(B)/spec/sim/%.o,$(filter-out $(SIM_MAINS:%=spec/sim/%.c) spec/sim/lua_history.c,$(sort $(wildcard spec/sim/*.c))))
 

@@ -88,7 +88,7 @@ aarch64:  ## cross-build for 64-bit ARM, test under qemu-user and exchange a sto
 torture:  ## simulate a crash at every system call (SECONDS=1200 SEED=1)
 	@$(CHECK_NUMBERS) HISTORIES '$(HISTORIES)'
 	@sh tools/install-deps.sh build
-	@$(MAKE) $(PARALLEL) $(O)/torture $(O)/checkpoints $(O)/tables $(O)/tiering $(O)/owners $(O)/expiry $(O)/policies $(O)/transactions $(O)/5.4/queue $(O)/5.4/views $(O)/5.4/view_readers $(O)/5.4/view_failures
+	@$(MAKE) $(PARALLEL) $(O)/torture $(O)/checkpoints $(O)/tables $(O)/tiering $(O)/owners $(O)/expiry $(O)/policies $(O)/event_keys $(O)/transactions $(O)/5.4/queue $(O)/5.4/views $(O)/5.4/view_readers $(O)/5.4/view_failures
 	@$(O)/transactions --seed $(SEED) --histories $(or $(HISTORIES),80)
 	@$(O)/5.4/queue --seed $(SEED) --histories $(or $(HISTORIES),30)
 	@$(O)/5.4/views --seed $(SEED) --histories $(or $(HISTORIES),20)
@@ -96,6 +96,7 @@ torture:  ## simulate a crash at every system call (SECONDS=1200 SEED=1)
 	@$(O)/5.4/view_failures --seed $(SEED) --histories $(or $(HISTORIES),20)
 	@$(O)/expiry --seed $(SEED) --histories $(or $(HISTORIES),100)
 	@$(O)/policies --seed $(SEED) --histories $(or $(HISTORIES),30)
+	@$(O)/event_keys --seed $(SEED) --histories $(or $(HISTORIES),30)
 	@$(O)/tiering --seed $(SEED) --histories $(or $(HISTORIES),40)
 	@$(O)/owners --seed $(SEED) --histories $(or $(HISTORIES),400)
 	@$(O)/tables --seed $(SEED) --histories $(or $(HISTORIES),100)

@@ -42,6 +42,7 @@ for ending in closed killed; do
     generate "format-$version-$ending" write_store "$ending"
     generate "newcomer-$version-$ending" write_new_group "$ending"
     generate "late-purge-$version-$ending" write_late_purge "$ending"
+    [ "$version" -le 5 ] || generate "key-removal-$version-$ending" write_key_removal "$ending"
     for name in state progress application declared scripted shipping kinds; do
         generate "$name-$version-$ending" "write_$name" "$ending"
     done

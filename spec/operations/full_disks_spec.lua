@@ -123,6 +123,13 @@ for _, fs in ipairs(FILE_SYSTEMS) do
       assert.equal("nothing is lost\n", (select(2, run(fs, LUA .. " spec/full_disk/queue.lua"))))
     end)
 
+    it("is freed of an event topic's keys", function()
+      if mountable == nil then mountable = run(fs, "true") == 0 end
+      if not mountable then return pending("needs mkfs and the right to mount " .. fs.name) end
+      local _, output = run(fs, LUA .. " spec/full_disk/event_keys.lua")
+      assert.equal("the disk is freed\n", output)
+    end)
+
     it("is freed of the tombstones that a kv keeps for a group", function()
       if mountable == nil then mountable = run(fs, "true") == 0 end
       if not mountable then return pending("needs mkfs and the right to mount " .. fs.name) end

@@ -129,8 +129,8 @@ static int map_count(lua_State *L) {
 }
 
 /* map:position(partition, building) -> position, checked, start, last offset, its hash, read time,
-** purge floor, published position | false. With `building`, it reads the file that the last change
-** went to, and includes what is not published yet. */
+** purge floor, published position, key removals | false. With `building`, it reads the file that
+** the last change went to, and includes what is not published yet. */
 static int map_position(lua_State *L) {
   sdm_table *t = sdml_map_check(L, 1)->table;
   bool is_building = lua_toboolean(L, 3);
@@ -150,7 +150,8 @@ static int map_position(lua_State *L) {
   sdml_pushint(L, p.verified);
   sdml_pushint(L, p.purge_floor);
   sdml_pushint(L, published);
-  return 8;
+  sdml_pushint(L, p.removals);
+  return 9;
 }
 
 static uint64_t count_up_to(sdml_map *m, const sdm_table_file *f, uint64_t changes) {

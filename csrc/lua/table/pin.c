@@ -131,7 +131,8 @@ static int pin_compare(lua_State *L) {
   return 2;
 }
 
-/* pin:partition(index) -> position, checked, log start, purge floor, read time | nothing */
+/* pin:partition(index) -> position, checked, log start, purge floor, read time, key removals |
+** nothing */
 static int pin_partition(lua_State *L) {
   pin *p = check_pin(L);
   uint64_t index = (uint64_t)sdml_int(L, 2, 2, "partition");
@@ -141,7 +142,8 @@ static int pin_partition(lua_State *L) {
   sdml_pushint(L, p->partitions[index].start);
   sdml_pushint(L, p->partitions[index].purge_floor);
   sdml_pushint(L, p->partitions[index].verified);
-  return 5;
+  sdml_pushint(L, p->partitions[index].removals);
+  return 6;
 }
 
 static void push_bytes(lua_State *L, pin *p, const uint8_t *bytes, int32_t size) {

@@ -110,11 +110,24 @@ function View:is_spread(key, p)
   return holder ~= nil and holder ~= p
 end
 
+-- A number that changes when the file or the overlay is rebuilt after a key removal.
+local function key_removals(self)
+  local sum = self.overlay and self.overlay.key_removals or 0
+  if not self.pin then return sum end
+  for p = 0, self.partitions - 1 do
+    local _, _, _, _, _, count = self.pin:partition(p)
+    sum = sum + (count or 0)
+  end
+  return sum
+end
+
 --- Whether only the records between the views have changed the table, and whether there are
 --- any. Both are of one topic.
 ---@param later sediment.table.view
 ---@return boolean is_continuous, boolean? has_records
 function View:leads_to(later)
+  local is_rebuilt = self.build ~= later.build or self.overlay ~= later.overlay
+  if is_rebuilt and key_removals(self) ~= key_removals(later) then return false end
   local has_records = false
   for p = 0, math.max(self.partitions, later.partitions) - 1 do
     local from, _, old_start, old_floor = self:partition(p)

@@ -4,6 +4,7 @@
 -- in the overlay, so that any coroutine can continue the round. A round on a cluster that has no
 -- cut ends when no read has stopped within a batch.
 local Overlay = require "sediment.table.shared.overlay"
+local backend = require "sediment.table.backend"
 local core = require "sediment.core"
 local failures = require "sediment.table.update.failures"
 local record_size = require "sediment.topic.record_size"
@@ -36,13 +37,23 @@ local function reject_overlay(round)
   return false
 end
 
+local function key_removals_in_file(tbl)
+  local sum = 0
+  for p = 0, tbl.partitions - 1 do
+    local _, _, _, _, _, _, _, _, count = tbl.map:position(p)
+    sum = sum + (count or 0)
+  end
+  return sum
+end
+
 -- Returns the build of the table's file, or false if an overlay cannot be based on it.
-local function usable_build(tbl)
+local function usable_build(tbl, key_removals)
   tbl.map = tbl.map or tbl.log.map_open(tbl.topic) or false --[[@as any]]
   if not tbl.map then return false end
   tbl.map:attach()
   local build = select(3, tbl.map:count())
   if not build or build == tbl.rejected_build then return false end
+  if key_removals > 0 and key_removals_in_file(tbl) ~= key_removals then return false end
   -- Only a writer can give the file its tree, and none may ever be asked to.
   local needs_tree = tbl.ordered and not tbl.writable
   if needs_tree and not tbl.map:is_ordered() then return false end
@@ -62,10 +73,11 @@ end
 function follower.begin(round, count)
   local tbl = round.tbl
   tbl.partitions = count
-  local build = usable_build(tbl)
-  if not tbl.overlay or tbl.overlay.build ~= build then
+  local key_removals = backend.key_removals(tbl)
+  local build, old = usable_build(tbl, key_removals), tbl.overlay
+  if not old or old.build ~= build or old.key_removals ~= key_removals then
     tbl.overlay = Overlay.new(build and tbl.map, count, tbl.ordered)
-    tbl.overlay.build = build
+    tbl.overlay.build, tbl.overlay.key_removals = build, key_removals
     if tbl.source then tbl.unreported = tbl.unreported + 1 end
   end
   local overlay = tbl.overlay

@@ -28,6 +28,7 @@ function Overlay.new(base, count, ordered)
     reading = {}, -- the same, with the records in `pending`
     pending = false, -- partition -> key -> version; false until it is first published
     cut = false, rounds = 0, published_round = 0, -- follower.lua
+    key_removals = 0, -- of the topic, when the overlay was begun
     build = false, topic_id = nil, -- of the file, and of the log; the id is false if there is none
   }, Overlay)
 end

@@ -1,4 +1,6 @@
 -- The records that a writer keeps in its overlay, because it cannot apply them to the file.
+local backend = require "sediment.table.backend"
+
 local overflow = {}
 
 local RECORDS_MAX = 100000
@@ -48,6 +50,7 @@ function overflow.add(tbl, key, version)
   if version.value ~= nil and type(version.value) ~= "string" then return false end
   if not version.value and tbl.partitions > 1 then return false end
   if overlay.base and select(3, tbl.map:count()) ~= overlay.build then return false end
+  if overlay.key_removals ~= backend.key_removals(tbl) then return false end
   if not lacks_only(tbl, overlay, version) then return false end
   local p, position = version.partition, version.offset + 1
   local own, shown = overlay.reading[p], overlay.partitions[p]
