@@ -107,7 +107,7 @@ describe("derived segments", function()
   end)
 
   it("stay derived in a backup, a copy and a mirror", function()
-    local path, store, topic = support.begin { retention_ms = "4h", retention_bytes = "160MiB" }
+    local path, store, topic = support.begin { retention_ms = "4h", retention_bytes = "320MiB" }
     assert(topic:append("k", "v") and store:backup(path .. "-backup"))
     local target = support.open()
     local mirror = assert(require("sediment").mirror { source = store, target = target, topic = "t" })
@@ -116,7 +116,7 @@ describe("derived segments", function()
     support.succeeded(scripts.sediment(support.foreign(), "copy", path, "t", copied))
     for _, each in ipairs { support.open(path .. "-backup"), support.open(copied), target } do
       assert.equal(derived(HOUR), shown(each:topic "t", "segment.ms"))
-      assert.equal(derived(10 * MIB), shown(each:topic "t", "segment.bytes"))
+      assert.equal(derived(20 * MIB), shown(each:topic "t", "segment.bytes"))
     end
   end)
 end)

@@ -74,22 +74,25 @@ describe("overdue retention", function()
 
   for _, line in ipairs {
     "run s.lua --follow --no-commit --quiet --store store", "cat t --follow --store store",
-    "produce t pipe --store store", "copy --follow store t replica",
+    "produce u pipe --store store", "copy --follow store t replica",
   } do
     it("is reported by sediment " .. line, function()
       commands.write(commands.COUNT)
+      assert(store:topic("u", { retention_ms = "7d" }):append("k", "v"))
       assert.equal(0, disk.run(("mkfifo '%s/pipe'"):format(directory)))
       local idle_input, words = assert(io.open(directory .. "/pipe", "r+")), {}
       for word in line:gmatch "%S+" do words[#words + 1] = word end
       local pipe, pid = scripts.start_sediment(directory, (table.unpack or unpack)(words))
       local said
       repeat said = pipe:read "*l" until not said or said:find "overdue"
+      local is_retained = store:topic("u"):earliest() == 1
       disk.run("kill " .. pid)
       local rest = pipe:read "*a"
       assert(pipe:close() and idle_input:close())
       assert.matches(NOTICE, said)
       assert.not_matches("overdue", rest)
       assert.equal(0, topic:earliest())
+      assert.equal(words[1] == "produce", is_retained) -- It retains the topic that it writes.
     end)
   end
 end)

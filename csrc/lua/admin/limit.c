@@ -92,7 +92,7 @@ static int limit_plan(lua_State *L) {
 /* core.retain_if_overdue(topic) */
 static int retain_if_overdue(lua_State *L) {
   sdml_topic *t = sdml_topic_check(L, 1);
-  sdm_catch_up_topic(t->topic, sdml_last_now(t->store));
+  sdm_catch_up_topic(t->topic, sdm_store_now(t->store->store));
   return 0;
 }
 
@@ -110,5 +110,7 @@ static int segment_bytes(lua_State *L) {
   return 1;
 }
 
-const luaL_Reg sdml_limit_functions[] = {
-    {"limit_plan", limit_plan}, {"segment_bytes", segment_bytes}, {"retain_if_overdue", retain_if_overdue}, {NULL, NULL}};
+const luaL_Reg sdml_limit_functions[] = {{"limit_plan", limit_plan},
+                                         {"segment_bytes", segment_bytes},
+                                         {"retain_if_overdue", retain_if_overdue},
+                                         {NULL, NULL}};

@@ -32,7 +32,7 @@ typedef struct sdm_limit_plan {
   int64_t used, remaining; /* before and after the cuts */
   sdm_limit_cut *cuts;
   size_t count;
-  sdm_names unenrolled; /* if the limit is unreachable: those topics, largest first */
+  sdm_names unenrolled;          /* if the limit is unreachable: those topics, largest first */
   char message[SDM_MESSAGE_MAX]; /* the same: it has both sizes and the first names */
 } sdm_limit_plan;
 
