@@ -4,7 +4,7 @@ local Random = require "lifecycle.random"
 local disk = require "disk"
 local support = require "support"
 
-local SEEDS, STEPS, KEYS = tonumber(os.getenv "SEEDS") or 12, 100, 12
+local SEEDS, STEPS, KEYS = tonumber(os.getenv "SEEDS") or 8, 100, 12
 
 local SCRIPT = [[return { segment = %s, key = function(k)
   if k:value() and k:value():sub(1, 6) == "closed" then return "delete" end

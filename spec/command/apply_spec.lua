@@ -189,8 +189,8 @@ describe("sediment apply", function()
     disk.write(directory .. "/bad.lua", "return {")
     refused("there is no policy script 'nothing' yet", 'return { a = { policy_script = "nothing" } }')
     refused("bad.lua: policy script bad:1:", 'return { a = { policy_script = "bad.lua" } }')
-    refused("topic 'a': policy script 'keys' has a key function, but the topic is not compacted",
-            'return { a = { policy_script = "keys.lua" } }')
+    refused("topic 'a': policy script 'keys' has a key function, but the topic is tiered",
+            'return { a = { remote_storage_enable = true, policy_script = "keys.lua" } }')
     refused("topic '__consumer_offsets': the name is reserved for internal use", "return { __consumer_offsets = { partitions = 3 } }")
     open():topic("a", {})
     write 'return { a = { policy_script = "keys.lua" } }'

@@ -10,7 +10,8 @@ local store = assert(sediment.open(root .. "/s", {
 assert(store:policy("p", [[return { key = function(k)
   if k.key == "old" then return "delete" end
 end }]]))
-local topic = assert(store:topic("t", { segment_bytes = 2 ^ 20, policy_script = "p" }))
+-- As in compaction, what is left of the first segment must fit the reserve.
+local topic = assert(store:topic("t", { segment_bytes = 2 ^ 18, policy_script = "p" }))
 local KEYS = { "old", "erased", "kept" }
 for i = 1, 2700 do assert(topic:append(KEYS[i % 3 + 1], ("%08d"):format(i - 1):rep(250))) end
 local rows = assert(store:table("t", { shared = false }))
