@@ -138,7 +138,7 @@ describe("an open store", function()
   end)
 
   it("does not expire a segment early when its time index is truncated", function()
-    assert(topic:alter { retention_ms = "7d" })
+    assert(topic:alter { retention_ms = "7d", segment_ms = "7d" })
     for _, days in ipairs { 0, 6 } do
       support.now = support.now + days * 86400000
       topic:append("k", "day" .. days, { sync = true })
