@@ -11,7 +11,8 @@ ffi.cdef "int usleep(unsigned us);"
 local MB = 1000000
 local VALUE = ("v"):rep(1000)
 local CASES = {
-  { name = "partition", limit = 50 * MB, measured = "/t-0", config = { retention_bytes = 50 * MB } },
+  { name = "partition", limit = 50 * MB, measured = "/t-0",
+    config = { retention_bytes = 50 * MB } },
   { name = "store", limit = 100 * MB, measured = "",
     config = { retention_bytes = "100GB", partitions = 4 } },
 }

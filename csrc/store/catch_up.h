@@ -13,8 +13,8 @@ bool sdm_catch_up_due(sdm_store *s);
 ** the partitions' statistics. */
 void sdm_catch_up(sdm_store *s, int64_t now);
 
-/* For a writer without background work. If retention is overdue, applies the limits that someone has
-** set to this topic, and store.max.bytes if the topic is enrolled. The store stays overdue. */
+/* For a writer without background work. If retention is overdue, applies the limits that someone
+** has set to this topic, and store.max.bytes if it is enrolled. The store stays overdue. */
 void sdm_catch_up_topic(sdm_topic *t, int64_t now);
 
 /* sdm_catch_up for the logs of catalog/bookkeeping.h alone, whenever it is called. */

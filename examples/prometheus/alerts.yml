@@ -40,7 +40,8 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: >-
-            store.max.bytes cannot be reached{{ with $labels.topic }}; {{ . }} is not enrolled{{ end }}
+            store.max.bytes cannot be
+            reached{{ with $labels.topic }}; {{ . }} is not enrolled{{ end }}
 
       - alert: SedimentCleanerSlow
         expr: sediment_last_clean_seconds > 300

@@ -1,6 +1,7 @@
 -- segment.bytes and segment.ms follow from a retention that someone has set.
 local disk = require "disk"
 local scripts = require "scripts"
+local sediment = require "sediment"
 local support = require "support"
 
 local MINUTE, HOUR, DAY, MIB = 60000, 3600000, 86400000, 1048576
@@ -110,7 +111,7 @@ describe("derived segments", function()
     local path, store, topic = support.begin { retention_ms = "4h", retention_bytes = "320MiB" }
     assert(topic:append("k", "v") and store:backup(path .. "-backup"))
     local target = support.open()
-    local mirror = assert(require("sediment").mirror { source = store, target = target, topic = "t" })
+    local mirror = assert(sediment.mirror { source = store, target = target, topic = "t" })
     assert(mirror:wait(20000) and mirror:close())
     local copied = path .. "-copy"
     support.succeeded(scripts.sediment(support.foreign(), "copy", path, "t", copied))
@@ -125,7 +126,7 @@ describe("sediment produce", function()
   after_each(support.cleanup)
 
   local function produce_after(ms)
-    support.now = require("sediment").now() - ms
+    support.now = sediment.now() - ms
     local path, store = support.begin()
     for _, name in ipairs { "written", "other" } do
       local topic = assert(store:topic(name, { retention_ms = "1d" }))
@@ -143,5 +144,7 @@ describe("sediment produce", function()
     assert.same({ 1, 0 }, produce_after(HOUR))
   end)
 
-  it("leaves a retention that is not overdue", function() assert.same({ 0, 0 }, produce_after(0)) end)
+  it("leaves a retention that is not overdue", function()
+    assert.same({ 0, 0 }, produce_after(0))
+  end)
 end)

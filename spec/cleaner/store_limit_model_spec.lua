@@ -20,7 +20,8 @@ local WRITTEN = { "a", "a", "a", "b", "b", "b", "named", "held", "aged", "kept",
 
 local function size_of(path)
   local sum = "awk '{ n += ($1 < $2 * 512 ? $1 : $2 * 512) } END { print n }'"
-  return tonumber((scripts.shell(("find '%s' -type f -printf '%%s %%b\\n' | %s"):format(path, sum))))
+  local command = ("find '%s' -type f -printf '%%s %%b\\n' | %s"):format(path, sum)
+  return tonumber((scripts.shell(command)))
 end
 
 local function begin()

@@ -1,6 +1,6 @@
 /* Applies size limits between the retention checks, which are minutes apart: retention.bytes after
-** each roll of a derived segment size, and store.max.bytes as the store grows. The background thread
-** reads the control pages for that, so writers do nothing for it. */
+** each roll of a derived segment size, and store.max.bytes as the store grows. The background
+** thread reads the control pages for that, so writers do nothing for it. */
 #ifndef SDM_STORE_LIMIT_WATCH_H
 #define SDM_STORE_LIMIT_WATCH_H
 

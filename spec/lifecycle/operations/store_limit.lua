@@ -6,6 +6,7 @@ local fault = require "lifecycle.fault"
 local steps, remote = {}, {}
 
 local SEGMENT, RECORDS = 20000, 8
+local TOPICS = { kept = {}, log = { retention_bytes = "1GB", retention_groups = "g" } }
 
 local function open(worker, path)
   return worker.must(require("sediment").open(path, { background = false }))
@@ -15,7 +16,7 @@ function remote.exceed_limit(worker, request)
   local path, read = request.path, request.read
   local must, store = worker.must, open(worker, path)
   must(store:set_defaults { store_max_bytes = 0, segment_bytes = SEGMENT })
-  for name, config in pairs { kept = {}, log = { retention_bytes = "1GB", retention_groups = "g" } } do
+  for name, config in pairs(TOPICS) do
     local topic = must(store:topic(name, config))
     for _ = 1, RECORDS do must(topic:append("k", ("x"):rep(SEGMENT - 1000))) end
   end

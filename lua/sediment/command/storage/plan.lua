@@ -27,7 +27,7 @@ local positive = arguments.between(1, 1000000, "a number from 1 to 1,000,000")
 function plan.define(command)
   arguments.any_store(command)
   command:option("--retention-bytes", "The size limit per partition, such as 10GB."):argname "SIZE"
-  command:option("--segment-bytes", "The segment size. Default: derived from the limit."):argname "SIZE"
+  command:option("--segment-bytes", "The segment size. Default: derived."):argname "SIZE"
   command
     :option("--partitions", "The number of partitions. Default: 1.")
     :argname("N")
