@@ -4,6 +4,7 @@
 #include "cleaner/tombstone.h"
 #include "cleaner/ttl/deadlines.h"
 #include "inspect/forecast_keys.h"
+#include "inspect/forecast_range.h"
 
 /* The deadlines in the remote tier are not fetched. */
 static int count_expired(const sdm_survey *s, sdm_preview *out) {
@@ -26,7 +27,7 @@ static int64_t clean_segments_end(const sdm_forecast *f) {
 ** compaction is due, the clean segments may still lose their old tombstones. */
 static int preview_plain(const sdm_survey *s, sdm_trial *t) {
   const sdm_forecast *f = s->out;
-  sdm_cleanable range = sdm_forecast_range(f);
+  sdm_cleanable range = sdm_forecast_range(f, f->now, INT64_MIN);
   t->is_forced = true;
   t->until = range.bound;
   if (sdm_cleaning_due(&range, &s->cfg)) return sdm_forecast_trial(s, nullptr, t);

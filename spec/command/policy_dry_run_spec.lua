@@ -82,7 +82,7 @@ describe("a policy script's dry run", function()
     assert.is_nil(estimate())
     assert(topic:alter { segment_ms = 1000 })
     support.now = support.now + 2000
-    assert.matches("due to roll", estimate())
+    assert.is_nil(estimate()) -- The counts include what the due roll exposes.
     assert(topic:append("brief", "{}", { ttl = "1s" }))
     assert.matches("may expire", estimate())
   end)
