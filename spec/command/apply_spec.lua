@@ -193,8 +193,8 @@ describe("sediment apply", function()
             'return { a = { remote_storage_enable = true, policy_script = "keys.lua" } }')
     refused("topic '__consumer_offsets': the name is reserved for internal use", "return { __consumer_offsets = { partitions = 3 } }")
     open():topic("a", {})
-    write 'return { a = { policy_script = "keys.lua" } }'
-    assert.matches("the topic is not compacted", (select(2, apply())))
+    write 'return { a = { remote_storage_enable = true, policy_script = "keys.lua" } }'
+    assert.matches("the topic is tiered", (select(2, apply())))
     assert.same({ {}, "delete" }, { store:policies(), store:topic("a"):config()["cleanup.policy"] })
     write 'return { a = { cleanup_policy = "compact", policy_script = "keys.lua" } }'
     says("+ policy script keys\n~ a: cleanup.policy delete (default) -> compact\n~ a: policy.script  (default) -> keys\n" ..

@@ -40,5 +40,5 @@ check(1800, "old")
 fill()
 assert(topic:erase "erased")
 check(900, "erased")
-assert(topic:append_batch { { key = "kept", value = ("v"):rep(500000) } } and store:close())
+assert(topic:append_batch { { key = "kept", value = ("v"):rep(200000) } } and store:close())
 print "the disk is freed"

@@ -13,8 +13,8 @@ static uint32_t removals_of(sdm_control *c) {
 bool sdm_table_lags_by(sdm_log *log, const sdm_table_partition *p, int64_t records) {
   return p->position + records == sdm_log_visible_end(log) && p->start == sdm_log_start(log) &&
          p->purge_floor == LOAD(log->control->purge_floor) && p->checked >= p->position &&
-         p->removals == removals_of(log->control) &&
-         p->verified == log->incarnation && sdm_log_check_page(log) == 0;
+         p->removals == removals_of(log->control) && p->verified == log->incarnation &&
+         sdm_log_check_page(log) == 0;
 }
 
 /* Returns 0 unless all partitions are open. A purge floor is at least -1. */
