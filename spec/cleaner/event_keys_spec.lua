@@ -155,7 +155,8 @@ describe("an event topic", function()
 
     it("cannot be tiered", function()
       assert(store:close())
-      store = support.open(path, { options = { remote_storage_url = "file://" .. path .. "-tier" } })
+      local options = { remote_storage_url = "file://" .. path .. "-tier" }
+      store = support.open(path, { options = options })
       local topic = events(CLOSED)
       fails("tiered", topic:alter { remote_storage_enable = true })
       assert(topic:alter { remote_storage_enable = true, policy_script = "" })
