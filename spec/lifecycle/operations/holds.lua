@@ -127,7 +127,7 @@ steps.lapse = {
 
 -- Overwrites one key of a table that has a queue. Returns the values that the queue has missed
 -- after a compaction.
-function remote.overwrite(worker, step)
+function remote.overwrite_held(worker, step)
   local store, must = worker.store(), worker.must
   local kv, topic = must(store:kv "mailbox"), must(store:topic "mailbox")
   local queue, missed = must(store:queue("mailbox", { group = "postman" })), {}
@@ -141,11 +141,11 @@ function remote.overwrite(worker, step)
   return missed
 end
 
-steps.overwrite = {
+steps.overwrite_held = {
   weight = 1,
   draw = function(r) return { process = draw.process(r), count = r:int(2, 5) } end,
   run = function(world, step)
-    local missed = next(world:call(step.process, "overwrite", step))
+    local missed = next(world:call(step.process, "overwrite_held", step))
     if missed then fault("compaction removed the task %s of a queue", missed) end
   end,
 }
