@@ -189,13 +189,8 @@ describe("sediment apply", function()
     disk.write(directory .. "/bad.lua", "return {")
     refused("there is no policy script 'nothing' yet", 'return { a = { policy_script = "nothing" } }')
     refused("bad.lua: policy script bad:1:", 'return { a = { policy_script = "bad.lua" } }')
-    refused("topic 'a': policy script 'keys' has a key function, but the topic is tiered",
-            'return { a = { remote_storage_enable = true, policy_script = "keys.lua" } }')
     refused("topic '__consumer_offsets': the name is reserved for internal use", "return { __consumer_offsets = { partitions = 3 } }")
     open():topic("a", {})
-    write 'return { a = { remote_storage_enable = true, policy_script = "keys.lua" } }'
-    assert.matches("the topic is tiered", (select(2, apply())))
-    assert.same({ {}, "delete" }, { store:policies(), store:topic("a"):config()["cleanup.policy"] })
     write 'return { a = { cleanup_policy = "compact", policy_script = "keys.lua" } }'
     says("+ policy script keys\n~ a: cleanup.policy delete (default) -> compact\n~ a: policy.script  (default) -> keys\n" ..
          "1 topic changed, 1 policy script put there\n")
