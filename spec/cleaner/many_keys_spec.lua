@@ -84,9 +84,14 @@ for _, policy in ipairs { "compact", "delete" } do
     end)
 
     it("cleans the other keys if it fails on some values", function()
-      begin(1000, 'return { key = function(k) assert(k:value() and #k.key > 1) return "keep", 1 end }')
+      begin(1000, [[return { key = function(k)
+        assert(k:value() and #k.key > 1)
+        return "keep", 1
+      end }]])
       assert.matches("9 of 200 keys", assert(store:maintain()).reason, 1, true)
-      for key, history in ipairs(histories()) do assert.equal(key < 10 and "1234" or "4", history) end
+      for key, history in ipairs(histories()) do
+        assert.equal(key < 10 and "1234" or "4", history)
+      end
     end)
 
     it("loses nothing that it keeps when it is killed between passes", function()
@@ -99,7 +104,9 @@ for _, policy in ipairs { "compact", "delete" } do
         store:maintain()]])
       local function untouched()
         local count = 0
-        for _, history in ipairs(histories()) do count = count + (history:find "^1234" and 1 or 0) end
+        for _, history in ipairs(histories()) do
+          if history:find "^1234" then count = count + 1 end
+        end
         return count
       end
       for _ = 1, 3 do

@@ -20,7 +20,8 @@ local function draw_config(r)
     retention_ms = r:pick { -1, -1, "1d", "3d" }, retention_bytes = r:pick { -1, -1, 600, "1GB" },
     policy_script = r:pick { "", "", "", "last", "closed", "old", "segments" },
     retention_groups = r:chance(0.3) and "g" or nil,
-    min_compaction_lag_ms = r:pick { 0, 0, 0, "5h" }, min_cleanable_dirty_ratio = r:pick { 0.1, 0.5 },
+    min_compaction_lag_ms = r:pick { 0, 0, 0, "5h" },
+    min_cleanable_dirty_ratio = r:pick { 0.1, 0.5 },
   }
   if r:chance(0.3) then config.max_compaction_lag_ms = "1d" end
   return config
