@@ -52,6 +52,15 @@ for _, name in ipairs(assert(store:topics())) do
   print(table.concat(lines, "\n"))
 end
 
+-- Compaction now waits for named groups, so such a topic may keep its records longer.
+for _, name in ipairs(assert(store:topics())) do
+  local topic = assert(store:topic(name))
+  local config = topic:config()
+  if config["cleanup.policy"]:find "compact" and config["retention.groups"] ~= "" then
+    assert(topic:alter({}, { "retention.groups" }))
+  end
+end
+
 local newest = now
 each_record(function(record, timestamp)
   print(record)
