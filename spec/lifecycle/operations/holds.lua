@@ -136,7 +136,10 @@ function remote.overwrite_held(worker, step)
     missed["v" .. i] = true
   end
   must(topic:roll() and topic:compact { force = true })
-  queue:work(function(task) missed[task.value] = nil end, { timeout_ms = 0 })
+  local function deliver(task)
+    for _, record in ipairs(task.records) do missed[record.value] = nil end
+  end
+  must(queue:work(deliver, { timeout_ms = 0 }))
   must(queue:close() and kv:close())
   return missed
 end
