@@ -5,6 +5,7 @@
 #include "catalog/bookkeeping.h"
 #include "catalog/store.h"
 #include "cleaner/cleanable.h"
+#include "log/cleanup_policy.h"
 #include "os/disk.h"
 #include "os/page_layout.h"
 #include "store/pause.h"
@@ -65,6 +66,7 @@ sdm_log_status sdm_log_get_status(sdm_log *l) {
     if (!read_page(l->fs, l->dir, c, sizeof *c) || !sdm_control_valid(c, c->boot_id)) return status;
   }
   status.uncleanable = c->uncleanable ? c->uncleanable : c->counters.clean_error;
+  if (!sdm_is_cleaned(&cfg)) status.uncleanable = 0;
   status.retention_failed = c->retention_failed ? c->retention_failed : c->counters.retention_error;
   status.cleaned_ms = c->cleaned_ms;
   status.corrupt_batches = c->corrupt_batches;

@@ -105,6 +105,28 @@ describe("an event topic", function()
       assert.equal("", fixture.words(topic))
     end)
 
+    it("reports a failing pass in the metrics, until the script is unset", function()
+      local topic = events "return { key = function() error 'oops' end }"
+      put(topic, "a=1")
+      assert.equal(1, assert(store:maintain()).failed)
+      assert.matches('\nsediment_uncleanable{topic="t"[^}]*} 1\n', store:metrics())
+      assert.matches("\nsediment_uncleanable_partitions 1\n", store:metrics())
+      assert(topic:alter { policy_script = "" })
+      assert.matches("\nsediment_uncleanable_partitions 0\n", store:metrics())
+    end)
+
+    it("reports a failing segment function once, with its message", function()
+      local script = "return { segment = function() error 'oops' end }"
+      local topic = events(script, { retention_bytes = "1GB" })
+      for _ = 1, 3 do assert(topic:append("a", ("x"):rep(900000)) and topic:roll()) end
+      for _, limit in ipairs { -1, "2MB" } do
+        assert(store:set_defaults { store_max_bytes = limit })
+        local report = assert(store:maintain())
+        assert.same({ 1, "policy" }, { report.failed, report.code })
+        assert.matches("oops", report.reason)
+      end
+    end)
+
     it("keeps a key after partitions were added, unless it is erased", function()
       local topic = events(CLOSED)
       put(topic, "a=1")
