@@ -37,7 +37,7 @@ describe("maintain --dry-run", function()
     assert.equal("Maintenance would delete nothing.\n", (run "--dry-run"))
     local output = run("--dry-run", "--at", "+2d")
     for _, line in ipairs {
-      "prices: compaction would remove 2 records\nprices: group 'g' would lose 1 unread record\n",
+      "prices: compaction would remove 2 records\nprices: group 'g' has not read 1 of those\n",
       "sessions: 3 expired keys would be deleted\n",
       "visits: retention would delete 3 records",
       "by retention.ms\nvisits: group 'g' would lose 2 unread records\n",
@@ -61,6 +61,14 @@ describe("maintain --dry-run", function()
     local output, _, status = run "--dry-run"
     assert.matches("t: maintenance would fail: .*broken", output)
     assert.equal(1, status)
+  end)
+
+  it("spares the young active segment of a closed store, as the key pass does", function()
+    assert(store:policy("p", 'return { key = function() return "delete" end }'))
+    local topic = assert(store:topic("t", { policy_script = "p", min_compaction_lag_ms = "1d" }))
+    assert(topic:append("k", "v") and store:close())
+    assert.equal("Maintenance would delete nothing.\n", (run "--dry-run"))
+    assert.matches("would remove 1 record", (run("--dry-run", "--at", "+2d")))
   end)
 
   it("rejects --at without it", function()

@@ -3,17 +3,20 @@
 #include "base/clock.h"
 #include "cleaner/schedule.h"
 #include "log/cleanup_policy.h"
-#include "log/stage.h"
 #include "log/write/write.h"
 
 bool sdm_key_pass_rolls(sdm_log *l, const sdm_log_config *cfg, int64_t now) {
   if (sdm_is_compacted(cfg)) return false;
   if (cfg->min_compaction_lag_ms == 0) return true;
+  /* The end of a log has no timestamps while no writer has the store open, as in a dry run. */
   sdm_end e;
-  if (sdm_log_read_end(l, &e, nullptr) < 0) return false;
-  int64_t newest = e.max_timestamp;
-  if (sdm_stage_size(&e) > 0) newest = sdm_max(newest, e.staged_max_timestamp);
-  return now >= sdm_compactable_time(cfg, newest < 0 ? e.modified_ms : newest);
+  sdm_segment *active = nullptr;
+  int64_t newest = 0;
+  int rc = sdm_log_read_end(l, &e, nullptr);
+  if (rc == 0) rc = sdm_log_find(l, e.active_base, &active, &(int64_t){0});
+  if (rc == 0) rc = sdm_log_largest_timestamp(l, active, &newest);
+  sdm_segment_unref(active);
+  return rc == 0 && now >= sdm_compactable_time(cfg, newest);
 }
 
 static int close_segment_at_bound(sdm_pass *p) {
