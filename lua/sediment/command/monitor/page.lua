@@ -1,7 +1,6 @@
 -- The page of `sediment report`. It has no scripts; long lists are folded into <details>.
 local html = require "sediment.command.monitor.html"
 local jobs = require "sediment.command.monitor.jobs"
-local limit = require "sediment.admin.topics.limit"
 local mirrors = require "sediment.command.monitor.mirrors"
 local queues = require "sediment.command.monitor.queues"
 local plan_command = require "sediment.command.storage.plan"
@@ -88,7 +87,7 @@ end
 local function write_unlimited(write, plan)
   local names = {}
   for _, t in ipairs(plan.topics) do
-    if limit.describe(t.config) == limit.NONE then names[#names + 1] = t.topic end
+    if t.is_unlimited then names[#names + 1] = t.topic end
   end
   if names[1] then write(UNLIMITED, table.concat(names, ", ")) end
 end
