@@ -22,4 +22,7 @@ typedef struct sdm_script_deletions {
 /* Returns 1 if a policy script has ever deleted a key or a segment here, 0, or a failure. */
 int sdm_log_script_deletions(sdm_log *l, sdm_script_deletions *out);
 
+/* Returns the offset after the last event that a policy script has removed, 0, or a failure. */
+int64_t sdm_log_removed_end(sdm_log *l);
+
 #endif

@@ -11,6 +11,7 @@ for _, archive in ipairs(disk.fixtures "key-removal") do
       local extract = "tar --warning=no-timestamp -xzf spec/compat/data/%s -C '%s'"
       assert.equal(0, disk.run(extract:format(archive, directory)))
       local store = support.open(directory .. "store")
+      assert.equal(3, require("sediment.core").removed_end(store:topic "t", 0))
       for name, note_code in pairs { before = "resync", after = false } do
         local rows = assert(store:table("t", { snapshot = name }))
         assert.same({ nil, "1" }, { rows:get "a", rows:get "b" })

@@ -55,6 +55,20 @@ function scenarios.kv_waiters(store, _, name)
   end
 end
 
+-- An event topic gets no tombstone, so the log's end does not move.
+function scenarios.removed_key_ends_wait(store, topic, name)
+  for _, shared in ipairs { false, true } do
+    assert(topic:append("a", "1") and topic:append("b", "1"))
+    local rows = assert(store:table(name, { shared = shared }))
+    local waited, has_ended = start(function() return rows:wait() end)
+    equal(false, has_ended())
+    elsewhere "assert(t:erase 'a')"
+    assert(waited() > 0)
+    equal(nil, rows:get "a")
+    assert(rows:close())
+  end
+end
+
 -- Each read sees the writes before its call, although the reads share their updates.
 function scenarios.concurrent_reads(store, _, name)
   local kv, writer = assert(store:kv(name .. "-kv")), assert(store:topic(name .. "-kv"))

@@ -1,8 +1,8 @@
 -- Notices when a run skips records because they were removed before it read them. It compares the
 -- offsets that are delivered. A job with a state then stops, and any other warns.
 local core = require "sediment.core"
-local partitions = require "sediment.job.input.partitions"
 local position = require "sediment.topic.position"
+local removed_events = require "sediment.topic.removed_events"
 local stop = require "sediment.job.commit.stop"
 
 local DELETED = "%s-%d: offsets %.0f to %.0f were deleted before they were read"
@@ -40,6 +40,23 @@ function SkippedRecords.report_deleted(run, topic, p, from, to)
   run.notify(message .. SKIPS, "warning")
 end
 
+---@param run sediment.job.run
+---@param topic string
+function SkippedRecords.report_removed(run, topic)
+  local message = REMOVED:format(topic)
+  if run.positions:needs_each_record() then stop.for_skipped_records(message) end
+  run.notify(message, "warning")
+end
+
+-- Stops a job with a state if a script has removed a record from `from` on since the run began.
+local function check_script(self, topic, p, from)
+  local source, positions = self.run.source, self.run.positions
+  if not (source.is_local and positions:needs_each_record()) then return end
+  from = math.max(from, position.first_unchecked(positions:at(topic, p)))
+  local script_end = removed_events.script_end(source:log(topic, p)) or 0
+  if from < script_end then SkippedRecords.report_removed(self.run, topic) end
+end
+
 -- A cluster cannot tell such a gap from the markers of transactions. One at the log end is that of
 -- a purged tombstone, which stops the job.
 local function check_compaction(self, topic, p, from, to)
@@ -48,11 +65,11 @@ local function check_compaction(self, topic, p, from, to)
   local start, log_end, _, cleaned = core.bounds(source:log(topic, p))
   if not start or to >= log_end then return end
   if math.max(from, start) >= math.min(to, cleaned) then return end
-  local remover = partitions.remover_of_events(source:log(topic, p))
-  if remover == "erase" then return end -- The results are meant to lack an erased key.
-  local message = (remover and REMOVED or COMPACTED):format(topic)
+  local script_end = removed_events.script_end(source:log(topic, p))
+  if script_end and script_end <= from then return end -- The results are meant to lack erased keys.
+  local message = (script_end and REMOVED or COMPACTED):format(topic)
   local positions = self.run.positions
-  if positions:needs_each_record() and positions:has_been_caught_up() then
+  if not script_end and positions:needs_each_record() and positions:has_been_caught_up() then
     -- --keep-state leaves the position before a gap at the log end, but has accepted that gap.
     if to <= position.first_unchecked(positions:at(topic, p)) then return end
     stop.for_skipped_records(message)
@@ -67,6 +84,7 @@ local function observe(self, topic, p, offset, after, starts)
   self.expected[topic] = self.expected[topic] or {}
   local expected = self.expected[topic][p] or positions:committed(topic, p)
   self.expected[topic][p] = after
+  if expected and expected < offset then check_script(self, topic, p, expected) end
   if self.needs_all and (expected or self.run.options.group and 0 or offset) < offset then
     -- Another member of the group may have read them.
     local from = math.max(expected or 0, positions:committed(topic, p) or 0)
@@ -83,10 +101,15 @@ local function observe(self, topic, p, offset, after, starts)
 end
 
 local function check_gaps(self, span)
-  local buffer = self.run.source.buffer
+  local buffer, is_first = self.run.source.buffer, true
   for i = span.first + 1, span.last do
     local from, to = buffer:offset(i - 1) + 1, buffer:offset(i)
-    if to > from then check_compaction(self, span.topic, span.partition, from, to) end
+    if to > from then
+      if is_first then check_script(self, span.topic, span.partition, from) end
+      if not self.needs_all then return end
+      check_compaction(self, span.topic, span.partition, from, to)
+      is_first = false
+    end
   end
 end
 
@@ -97,7 +120,7 @@ function SkippedRecords:check_read(spans)
     local first, last = buffer:offset(span.first), buffer:offset(span.last)
     observe(self, span.topic, span.partition, first, last + 1, starts)
     local has_gaps = last - first > span.last - span.first
-    if has_gaps and self.needs_all then check_gaps(self, span) end
+    if has_gaps then check_gaps(self, span) end
   end
 end
 
