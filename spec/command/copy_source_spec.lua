@@ -168,6 +168,22 @@ describe("sediment copy", function()
     assert.same({ dump "from", 7 }, { dump "to", target():topic("t"):latest() })
   end)
 
+  for _, removers in ipairs { { "from" }, { "to" }, { "from", "to" } } do
+    it("accepts events that were erased in " .. table.concat(removers, " and "), function()
+      local topic = fill(store, "k", 3)
+      assert(topic:append(nil, "keyless") and topic:append("k2", "last"))
+      local consumer = assert(store:consumer { group = "g", topics = { "t" } })
+      assert(consumer:commit { t = { [0] = 1 } } and consumer:close())
+      copies()
+      local topics, erased = { from = topic, to = target():topic "t" }, { from = "k2", to = "k3" }
+      for _, side in ipairs(removers) do assert(topics[side]:erase(erased[side])) end
+      assert.matches("matches except for", (copies()))
+      assert(topic:append("k4", "v"))
+      assert.matches("matches except for", (copies("--group", "g")))
+      assert.equal("k4", topics.to:record(5).key)
+    end)
+  end
+
   it("keeps what only the source's retention has deleted", function()
     local topic = store:topic("t", {
       cleanup_policy = "compact,delete", retention_ms = "7d", delete_retention_ms = 0,

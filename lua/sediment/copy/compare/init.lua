@@ -43,7 +43,8 @@ local function look_closer(self, target)
   local found, left, missing = difference(self, target.start)
   if found then return nil, found end
   local compacts = errors.must(self.target.topic:config())["cleanup.policy"]:find "compact"
-  if left < s.count and (target.is_trimmed or compacts) then return { only_source = s.count - left, only_target = 0 } end
+  local is_cleaned = target.is_trimmed or target.is_thinned or compacts
+  if left < s.count and is_cleaned then return { only_source = s.count - left, only_target = 0 } end
   return nil, ("%.0f records were copied, but the target has %.0f; the first missing record is at target offset %.0f"):format(
     s.count, left, missing or s.base + left)
 end
@@ -120,7 +121,8 @@ local function from_the_end(self, behind)
   return total == s.count and (wanted or s.at) or nil
 end
 
--- Added tombstones spoil the counting, so this finds the first record that the source has too.
+-- Added tombstones and removed events spoil the counting, so this finds the first record that the
+-- source has too.
 local function by_content(self, offset)
   local later = {}
   for record in records(self.source, self.p, offset, self.state.from) do
@@ -138,7 +140,9 @@ function compare.translate(self, offset)
   local s = self.state
   if offset >= s.from then return s.at end
   offset = math.max(offset, self.source:earliest(self.p), s.first)
-  if s.deleted > 0 then return by_content(self, offset) end
+  local p = self.p
+  local has_removed = self.source:has_removed_events(p) or self.target:has_removed_events(p)
+  if s.deleted > 0 or has_removed then return by_content(self, offset) end
   local behind = count_from(self, offset)
   local at = from_the_end(self, behind)
   if not at then cannot_tell(self, offset) end

@@ -14,13 +14,14 @@ local buffer = core.buffer()
 ---@field start integer
 ---@field to integer
 ---@field is_trimmed boolean retention has deleted a part of the range
+---@field is_thinned boolean a script or `erase` may have removed keys of it, without tombstones
 ---@field count integer
 ---@field digest string
 
 ---@class sediment.copy.verdict
 ---@field by_key? boolean only the latest record of each key was compared
 ---@field only_source integer records or keys that the target has cleaned away
----@field only_target integer those that the source's retention has deleted
+---@field only_target integer those that the source has deleted without a tombstone
 
 --- Returns the number and the digest of a range's records after the first `skip`.
 ---@param partition table
@@ -56,6 +57,7 @@ function ranges.read(partition, which, tick)
   local start = math.max(log:earliest(partition.p), first)
   local range = { log = log, start = start, to = to, is_trimmed = start > first }
   range.count, range.digest = digest_of(partition, range, 0, tick)
+  range.is_thinned = range.count < to - start and log:has_removed_events(partition.p)
   return range
 end
 
@@ -118,7 +120,10 @@ local function size(map)
 end
 
 local function has_same_keyless_records(partition, source, target)
-  if partition.state.deleted == 0 then return false end
+  local is_thinned = source.is_thinned or target.is_thinned
+  -- The sides then begin at different records, and the gaps hide which ones correspond.
+  if is_thinned and (source.is_trimmed or target.is_trimmed) then return true end
+  if partition.state.deleted == 0 and not is_thinned then return false end
   return keyless_digest(partition, source) == keyless_digest(partition, target)
 end
 
@@ -127,8 +132,9 @@ local function find_unexplained(found, source, target, deletions_pending)
   local key = next(found.changed) or next(found.deleted) or next(found.hidden)
   if key then return key, "has another value in the target" end
   key = next(found.only_source)
-  if key and not target.is_trimmed then return key, "is missing in the target" end
-  if source.is_trimmed or deletions_pending then return nil end
+  local may_be_missing = target.is_trimmed or target.is_thinned
+  if key and not may_be_missing then return key, "is missing in the target" end
+  if source.is_trimmed or source.is_thinned or deletions_pending then return nil end
   return next(found.only_target), "is only in the target; if it was just deleted, copy again"
 end
 
