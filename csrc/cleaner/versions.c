@@ -52,7 +52,8 @@ int sdm_versions_count(sdm_versions *v, const sdm_record *r, bool closed) {
   int rc = k ? 0 : add(v, r, &k);
   if (rc < 0) return rc;
   k->offset = r->offset;
-  k->timestamp = r->timestamp;
+  bool is_late = v->dates_by_newest && k->records > 0 && r->timestamp < k->timestamp;
+  if (!is_late) k->timestamp = r->timestamp;
   k->tombstone = r->value_size < 0;
   k->bytes += (int64_t)r->key_size + (r->value_size > 0 ? r->value_size : 0);
   k->records++;

@@ -105,6 +105,21 @@ describe("an event topic", function()
       assert.equal("", fixture.words(topic))
     end)
 
+    it("counts a key's age from its newest timestamp", function()
+      local topic = events [[return { key = function(k)
+        if k.age > 14 * 86400000 then return "delete" end end }]]
+      put(topic, "a=today")
+      put(topic, "a=late b=old", { timestamp = now - 20 * DAY })
+      for _, run in ipairs(assert(topic:explain { key = "a" }).partitions[1].runs) do
+        assert.is_true(run.not_after == nil or run.not_after > now + 13 * DAY)
+      end
+      maintain()
+      assert.equal("a=today a=late", fixture.words(topic))
+      now = now + 15 * DAY
+      maintain()
+      assert.equal("", fixture.words(topic))
+    end)
+
     it("reports a failing pass in the metrics, until the script is unset", function()
       local topic = events "return { key = function() error 'oops' end }"
       put(topic, "a=1")
