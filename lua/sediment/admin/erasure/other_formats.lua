@@ -36,8 +36,9 @@ local function spellings_of(text)
   return list
 end
 
---- Finds how keys were stored before the format was declared. A spelling that fits the format is
---- another key now: the text "12345678" is also a valid int64. It is `doubtful`, and is not erased.
+--- Finds how keys were stored before the format was declared. A spelling that may be another key is
+--- `doubtful`, and must not be erased: the text "12345678" is also a valid int64, and the int32
+--- 825373492 is also the text "1234".
 ---@param texts table<string, string> as from `texts`
 ---@param format sediment.format
 ---@return table<string, string> earlier the present key, by spelling
@@ -47,10 +48,13 @@ function other_formats.earlier(texts, format)
   for key, text in pairs(texts) do
     local fits = errors.catch(format.text, key) ~= nil
     for _, spelling in ipairs(fits and spellings_of(text) or {}) do
-      if not errors.catch(format.text, spelling) then
+      local is_text = spelling == text
+      if errors.catch(format.text, spelling) then
+        doubtful[spelling] = is_text and format.is_number and not texts[text] or nil
+      elseif not is_text and spelling:find "^[ -~]+$" then
+        doubtful[spelling] = true
+      else
         earlier[spelling] = key
-      elseif spelling == text and format.is_number and not texts[text] then
-        doubtful[text] = true
       end
     end
   end
