@@ -12,8 +12,8 @@ int sdm_retain(sdm_log *l, const sdm_log_config *cfg, int64_t now, sdm_retain_re
 ** Returns the time before which another call has nothing to do, unless the partition or its configs change. */
 int64_t sdm_retain_unless_busy(sdm_log *l, const sdm_log_config *cfg, int64_t now);
 
-/* For store.max.bytes: deletes the closed segments before an offset above 0, as far as no named group or script holds them.
-** Does nothing while the partition is being maintained. */
+/* For store.max.bytes: deletes the records before an offset above 0, as far as no named group or script holds them. The segment
+** that contains the offset is closed and rewritten. Does nothing while the partition is being maintained. */
 int sdm_yield(sdm_log *l, const sdm_log_config *cfg, int64_t before, int64_t now, sdm_retain_report *report);
 
 /* Unlinks files whose delay is over; counts segments. */

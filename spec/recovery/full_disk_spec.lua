@@ -39,6 +39,24 @@ describe("on a full disk", function()
     assert.equal(latest, topic:append("k", value))
   end)
 
+  it("frees space for store.max.bytes when one segment fills the disk", function()
+    if not mounted then return pending "needs the right to mount" end
+    assert.equal(0, disk.run(("mount -o remount,size=32m '%s'"):format(folder)))
+    local store = support.open(path)
+    local topic = assert(store:topic("t", { retention_bytes = "100GB" }))
+    local value = ("x"):rep(20000)
+    while topic:append("k", value) do end
+    disk.run(("cat /dev/zero > '%s/filler' 2> /dev/null"):format(folder))
+    local latest = topic:latest()
+    assert(store:set_defaults { store_max_bytes = "1000GB" })
+    local used = require("sediment.core").limit_plan(store).used
+    assert(store:set_defaults { store_max_bytes = used - 100000 })
+    assert.is_true(store:maintain().bytes > 0)
+    assert.is_true(0 < topic:earliest() and topic:earliest() < latest)
+    assert.equal(latest - topic:earliest(), #support.contents(topic))
+    assert.equal(latest, topic:append("k", value))
+  end)
+
   local CONFIG = { segment_bytes = 100000, retention_ms = -1, file_delete_delay_ms = 60000 }
   local kept                                             -- what was acknowledged: value by offset
 

@@ -96,6 +96,15 @@ static int retain_if_overdue(lua_State *L) {
   return 0;
 }
 
+/* core.enrolled_limit(topic) -> store.max.bytes | false if that cannot delete from the topic */
+static int enrolled_limit(lua_State *L) {
+  sdml_topic *t = sdml_topic_check(L, 1);
+  int64_t limit = sdm_topic_enrolled_limit(t->topic);
+  if (limit < 0) return sdml_false(L);
+  sdml_pushint(L, limit);
+  return 1;
+}
+
 /* core.segment_bytes({configs}) -> the segment.bytes of a topic with only these configs */
 static int segment_bytes(lua_State *L) {
   sdm_settings given;
@@ -111,6 +120,7 @@ static int segment_bytes(lua_State *L) {
 }
 
 const luaL_Reg sdml_limit_functions[] = {{"limit_plan", limit_plan},
+                                         {"enrolled_limit", enrolled_limit},
                                          {"segment_bytes", segment_bytes},
                                          {"retain_if_overdue", retain_if_overdue},
                                          {NULL, NULL}};

@@ -1,6 +1,6 @@
-/* Selects what store.max.bytes deletes: the closed segments of enrolled topics, in the order in
-** which they were written, up to what a named group or a script holds. It changes nothing and needs
-** only read access, so maintenance, its dry run and the metrics all use it. */
+/* Selects what store.max.bytes deletes: the pieces (donor.h) of enrolled topics, in the order in
+** which they were written. It changes nothing and needs only read access, so maintenance, its dry
+** run and the metrics all use it. */
 #ifndef SDM_STORE_LIMIT_PLAN_H
 #define SDM_STORE_LIMIT_PLAN_H
 
@@ -18,10 +18,11 @@ typedef struct sdm_limit_request {
   const sdm_limit_start *starts; /* optional */
   size_t start_count;
   int64_t freed;       /* bytes that other work is assumed to have freed */
+  bool cannot_rewrite; /* The disk has no room for it, so only whole segments go. */
   bool counts_records; /* This may read the segments. */
 } sdm_limit_request;
 
-/* The oldest segments of one partition, with the offsets from `from` up to `before`. */
+/* The oldest records of one partition, with the offsets from `from` up to `before`. */
 typedef struct sdm_limit_cut {
   sdm_log *log; /* a reference */
   int64_t from, before, segments, bytes, records;
@@ -39,6 +40,9 @@ typedef struct sdm_limit_plan {
 /* Free the plan even after a failure. */
 int sdm_limit_plan_make(sdm_store *s, const sdm_limit_request *request, sdm_limit_plan *out);
 void sdm_limit_plan_free(sdm_limit_plan *plan);
+
+/* Returns store.max.bytes if the topic is enrolled, or else -1. */
+int64_t sdm_topic_enrolled_limit(sdm_topic *t);
 
 static inline bool sdm_limit_is_reachable(const sdm_limit_plan *plan) {
   return plan->limit < 0 || plan->remaining <= plan->limit;

@@ -28,13 +28,14 @@ static bool ends_with(const char *name, const char *suffix) {
   return size >= suffix_size && strcmp(name + size - suffix_size, suffix) == 0;
 }
 
-/* Whether a file that is no part of a segment is the store's, and lasting. */
+/* Whether a file that is no part of a segment is the store's, and lasting. The journal is not:
+** maintenance empties it. */
 static bool is_own(const char *name) {
   static const char *const NAMES[] = {
-      SDM_TOPICS_NAME,        SDM_CONTROL_NAME,        SDM_RESERVE_NAME,
-      SDM_JOURNAL_NAME,       SDM_JOURNAL_PAGE_NAME,   SDM_STATE_NAME,
-      SDM_MANIFEST_NAME,      SDM_METADATA_NAME,       SDM_EPOCHS_NAME,
-      SDM_CLEANER_CHECKPOINT, SDM_RECOVERY_CHECKPOINT, SDM_LOG_START_CHECKPOINT};
+      SDM_TOPICS_NAME,         SDM_CONTROL_NAME,        SDM_RESERVE_NAME,
+      SDM_JOURNAL_PAGE_NAME,   SDM_STATE_NAME,          SDM_MANIFEST_NAME,
+      SDM_METADATA_NAME,       SDM_EPOCHS_NAME,         SDM_CLEANER_CHECKPOINT,
+      SDM_RECOVERY_CHECKPOINT, SDM_LOG_START_CHECKPOINT};
   static const char *const PREFIXES[] = {SDM_SNAPSHOT_PREFIX, SDM_GROUP_PREFIX, SDM_POLICY_PREFIX,
                                          "sediment.run-", "sediment.load-"};
   if (ends_with(name, ".tmp") || ends_with(name, ".next")) return false;
@@ -85,6 +86,17 @@ sdm_usage sdm_usage_of_partition(sdm_store *s, const char *topic, int32_t partit
   sdm_usage usage = dir ? measure(s->env.fs, dir, visit, context) : (sdm_usage){0};
   sdm_free(dir);
   return usage;
+}
+
+int64_t sdm_usage_of_tables(sdm_store *s, const sdm_names *root, const sdm_uuid *topic_id) {
+  char prefix[sizeof SDM_SNAPSHOT_PREFIX + SDM_UUID_TEXT] = SDM_SNAPSHOT_PREFIX;
+  sdm_uuid_encode(topic_id, prefix + strlen(prefix));
+  int64_t bytes = 0;
+  for (size_t i = 0; i < root->count; i++) {
+    const char *name = root->items[i];
+    if (starts_with(name, prefix) && is_own(name)) bytes += bytes_of(s->env.fs, s->env.root, name);
+  }
+  return bytes;
 }
 
 int sdm_usage_of_store(sdm_store *s, sdm_usage *out) {

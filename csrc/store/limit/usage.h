@@ -16,6 +16,9 @@ int64_t sdm_store_limit(sdm_store *s);
 /* The files that are not in a partition. */
 sdm_usage sdm_usage_of_root(sdm_store *s);
 
+/* The part of that in a topic's snapshots and shared table. `root` lists the store's directory. */
+int64_t sdm_usage_of_tables(sdm_store *s, const sdm_names *root, const sdm_uuid *topic_id);
+
 /* Calls `visit`, which may be NULL, for each lasting file of a segment. */
 typedef void sdm_usage_visitor(void *context, int64_t base_offset, int64_t bytes);
 sdm_usage sdm_usage_of_partition(sdm_store *s, const char *topic, int32_t partition,

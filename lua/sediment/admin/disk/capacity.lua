@@ -8,6 +8,7 @@ local group_status = require "sediment.admin.groups.group_status"
 local log_estimate = require "sediment.admin.disk.log_estimate"
 local positions = require "sediment.admin.groups.positions"
 local retention_groups = require "sediment.topic.retention_groups"
+local store_limit = require "sediment.admin.disk.store_limit"
 local tiering = require "sediment.admin.monitoring.tiering"
 
 local capacity = {}
@@ -94,6 +95,7 @@ function capacity.plan(store)
     plan.free = must(core.store_status(store)).free_bytes
   end
   local now = is_local and core.now(store) or os.time() * 1000
+  local limit = store_limit.status(store)
   plan.tier = tiering.of(store)
   call.each_topic(store, function(name, topic)
     local config, stats = must(topic:config()), must(topic:stats())
@@ -102,7 +104,7 @@ function capacity.plan(store)
     local remote = tiering.totals(stats)
     local bound, uncapped = local_bound(config, partitions * replication, plan.tier, remote)
     if remote then remote.worst_case = (capacity.bound(config, partitions) or {}).total end
-    by_topic[name] = positions.of_topic(groups, name, topic, stats, now)
+    by_topic[name] = positions.of_topic(groups, name, topic, stats, now, limit)
     local row = {
       topic = name,
       partitions = partitions,

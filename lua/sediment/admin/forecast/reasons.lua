@@ -230,7 +230,7 @@ local function commits_before(forecast, run)
   return (table.concat(parts, "; "):gsub("^g", "G"))
 end
 
-local EARLY = " As a bookkeeping log, it also rolls once it has doubled, above %s."
+local EARLY = " It also rolls once the log has doubled, above %s."
 
 ---@param run sediment.run
 ---@param forecast table
@@ -263,6 +263,8 @@ end
 
 local WAITS = { active_segment = true, compaction_lag = true }
 local SUPERSEDED = "These records are removed when the newer record of the key is compacted. "
+local STORE_LIMIT = " If the store exceeds store.max.bytes (%s), its oldest records are deleted "
+  .. "sooner, unless a group or a script holds them."
 
 --- Adds `when`, `reason`, `setting` and `advice` to a run.
 ---@param run sediment.run
@@ -294,6 +296,11 @@ function reasons.describe(run, forecast, context)
   end
   run.when = when(run, forecast.now, context.key and "removed" or VERBS[run.action])
   run.reason = reason:gsub("<([%w._]+)>", lookup)
+  if context.store_limit and run.action == "delete" then
+    run.reason = run.reason .. STORE_LIMIT:format(units.size(context.store_limit))
+    local awaits_size = run.rule == "retention_size" and not run.not_before
+    if awaits_size then run.when = "retained until a size limit is reached" end
+  end
   if run.groups and run.rule ~= "retention_groups" then
     local lose = " Records that are unread by %s are lost."
     run.reason = run.reason .. lose:format(retention_groups.phrase(run.groups))
