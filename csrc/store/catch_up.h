@@ -17,6 +17,9 @@ void sdm_catch_up(sdm_store *s, int64_t now);
 ** has set to this topic, and store.max.bytes if it is enrolled. The store stays overdue. */
 void sdm_catch_up_topic(sdm_topic *t, int64_t now);
 
+/* For such a writer that runs for long: applies the size limits if a partition has rolled. */
+void sdm_catch_up_rolls(sdm_topic *t, int64_t now);
+
 /* sdm_catch_up for the logs of catalog/bookkeeping.h alone, whenever it is called. */
 void sdm_catch_up_bookkeeping(sdm_store *s, int64_t now);
 

@@ -3,6 +3,7 @@
 local core = require "sediment.core"
 local disk = require "disk"
 local maintenance = require "sediment.admin.forecast.maintenance"
+local scripts = require "scripts"
 local support = require "support"
 
 local MB = 1000000
@@ -191,6 +192,30 @@ describe("a topic that store.max.bytes may delete from", function()
     assert.matches("size limit", run.when)
     assert(named:alter { retention_bytes = -1 })
     assert.not_matches("store.max.bytes", named:explain().partitions[1].runs[1].reason)
+  end)
+end)
+
+describe("a writer without background work", function()
+  after_each(support.cleanup)
+
+  local function megabytes_in(path)
+    return tonumber((scripts.shell(("cat '%s'/t-0/*.log* | wc -c"):format(path)))) / MB
+  end
+
+  it("can keep retention.bytes after each roll", function()
+    local path, store = support.begin()
+    local topic = assert(store:topic("t", { retention_bytes = "2MB" }))
+    for _ = 1, 100 do core.retain_if_rolled(fill(topic, 1)) end
+    assert_between(2, 5.2, megabytes_in(path))
+  end)
+
+  it("leaves no pile of deleted files after an overdue retention", function()
+    local path, store = support.begin()
+    local topic = assert(store:topic("t", { retention_bytes = "2MB" }))
+    assert(store:maintain())
+    support.now = support.now + 600000
+    core.retain_if_overdue(fill(topic, 100))
+    assert_between(2, 3.2, megabytes_in(path))
   end)
 end)
 

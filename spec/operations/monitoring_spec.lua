@@ -45,6 +45,7 @@ describe("monitoring", function()
     job = assert(store:kv "rows" and store:job { group = "views", views = views })
     assert(job:wait(60000) and job:close())
     assert(assert(store:queue("mirrored", { group = "queue" })):close())
+    assert(store:set_defaults { store_max_bytes = 1 })
     return store:metrics()
   end
 

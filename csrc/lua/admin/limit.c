@@ -96,6 +96,13 @@ static int retain_if_overdue(lua_State *L) {
   return 0;
 }
 
+/* core.retain_if_rolled(topic) */
+static int retain_if_rolled(lua_State *L) {
+  sdml_topic *t = sdml_topic_check(L, 1);
+  sdm_catch_up_rolls(t->topic, sdm_store_now(t->store->store));
+  return 0;
+}
+
 /* core.enrolled_limit(topic) -> store.max.bytes | false if that cannot delete from the topic */
 static int enrolled_limit(lua_State *L) {
   sdml_topic *t = sdml_topic_check(L, 1);
@@ -120,6 +127,7 @@ static int segment_bytes(lua_State *L) {
 }
 
 const luaL_Reg sdml_limit_functions[] = {{"limit_plan", limit_plan},
+                                         {"retain_if_rolled", retain_if_rolled},
                                          {"enrolled_limit", enrolled_limit},
                                          {"segment_bytes", segment_bytes},
                                          {"retain_if_overdue", retain_if_overdue},

@@ -1,13 +1,10 @@
 #include "store/limit/enforce.h"
 
-#include "base/mem.h"
 #include "cleaner/maintenance.h"
-#include "cleaner/uncleanable.h"
 #include "log/retired.h"
 #include "store/groups/holds.h"
 #include "store/limit/plan.h"
 #include "store/limit/usage.h"
-#include "store/upkeep.h"
 
 void sdm_limit_unlink_deleted(sdm_log *l, int64_t now, int64_t *segments) {
   if (sdm_maintenance_try(l) <= 0) return;
@@ -53,44 +50,6 @@ static int carry_out_all(sdm_store *s, const sdm_limit_plan *plan, int64_t now,
   return sdm_failure_tell(&first);
 }
 
-/* A failure is left to the cleaner, which reports it. */
-static void compact_if_due(sdm_store *s, sdm_log *l, const sdm_options *o, int64_t now) {
-  sdm_log_config cfg;
-  sdm_log_get_config(l, &cfg);
-  if (!sdm_cleaning_may_try(l, now, o->cleaner_backoff_ms)) return;
-  sdm_clean_options cleaning = sdm_store_clean_options(s, false);
-  cleaning.throttle = NULL; /* The store is growing meanwhile. */
-  sdm_log_age(l, &cfg, INT64_MAX, now, &(sdm_maintain_report){0});
-  sdm_clean_held(s, l, &cfg, &cleaning, now, &(sdm_compact_report){0});
-}
-
-/* A script's pass is left out: it may take long, and not every process can run it. */
-static bool is_plainly_compacted(sdm_store *s, const sdm_topic_entry *t) {
-  sdm_log_config cfg = {0};
-  sdm_mutex_lock(&s->lock);
-  sdm_config_effective(&t->config, &s->defaults, &cfg);
-  sdm_mutex_unlock(&s->lock);
-  return t->state == SDM_TOPIC_LIVE && sdm_is_compacted(&cfg) && !cfg.policy_script[0];
-}
-
-static void reclaim_replaced_values(sdm_store *s, int64_t now) {
-  sdm_options o = sdm_store_copy_options(s);
-  sdm_usage usage = {0};
-  sdm_topic_entry *topics;
-  size_t count;
-  if (!o.cleaner_enable || sdm_usage_of_store(s, &usage) < 0) return;
-  if (usage.lasting <= sdm_store_limit(s) || sdm_store_copy_topics(s, &topics, &count) != 0) return;
-  for (const sdm_topic_entry *t = topics; t < topics + count; t++) {
-    sdm_log *l;
-    if (!is_plainly_compacted(s, t)) continue;
-    for (int32_t p = 0; p < t->partitions && sdm_store_log(s, t, p, now, &l) == 0; p++) {
-      compact_if_due(s, l, &o, now);
-      sdm_log_unref(l);
-    }
-  }
-  sdm_free(topics);
-}
-
 static int plan_and_carry_out(sdm_store *s, const sdm_limit_request *request,
                               sdm_maintain_report *report) {
   sdm_limit_plan plan;
@@ -105,7 +64,6 @@ int sdm_limit_enforce(sdm_store *s, int64_t now, sdm_maintain_report *report) {
   sdm_limit_request request = {.now = now};
   sdm_failure first = {0};
   if (sdm_store_limit(s) < 0) return 0;
-  reclaim_replaced_values(s, now);
   int rc = plan_and_carry_out(s, &request, report);
   /* A partition that finds the disk full gets a second turn, after the others have freed space, and
   ** then a last one in which nothing is rewritten. */

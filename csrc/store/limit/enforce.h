@@ -5,9 +5,8 @@
 
 #include "catalog/store.h"
 
-/* Runs the compactions that are due, and then deletes until the store fits its limit. It skips
-** enrolled partitions that are being maintained. Returns SDM_POLICY, with the plan's message, if
-** all that may go is not enough. */
+/* Deletes until the store fits its limit, and skips partitions that are being maintained. Returns
+** SDM_POLICY, with the plan's message, if all that may go is not enough. */
 int sdm_limit_enforce(sdm_store *s, int64_t now, sdm_maintain_report *report);
 
 /* Unlinks deleted segments without file.delete.delay.ms, unless the partition is busy. */

@@ -1,9 +1,12 @@
 #include "store/limit/watch.h"
 
 #include "base/clock.h"
+#include "base/mem.h"
+#include "cleaner/uncleanable.h"
 #include "store/groups/holds.h"
 #include "store/limit/enforce.h"
 #include "store/limit/usage.h"
+#include "store/upkeep.h"
 
 enum { BUSY_MS = 2000, BUSY_PAUSE_MS = 25 };
 
@@ -34,11 +37,21 @@ static bool has_rolled(sdm_log *l) {
 
 /* Readers have the time of one segment to finish a deleted one. If several are deleted at once,
 ** the writers are too fast for that. */
-static void retain_after_roll(sdm_store *s, sdm_log *l, const sdm_log_config *cfg, int64_t now) {
+void sdm_limit_retain(sdm_store *s, sdm_log *l, const sdm_log_config *cfg, int64_t now) {
   sdm_limit_unlink_deleted(l, now, &(int64_t){0});
   sdm_retain_held_unless_busy(s, l, cfg, now);
   sdm_usage usage = sdm_usage_of_partition(s, l->topic, l->partition, NULL, NULL);
   if (usage.deleted > cfg->segment_bytes * 3 / 2) sdm_limit_unlink_deleted(l, now, &(int64_t){0});
+}
+
+bool sdm_limit_retain_if_rolled(sdm_store *s, sdm_log *l) {
+  sdm_log_config cfg;
+  if (!has_changed(l, 0) || !has_rolled(l)) return false;
+  if (sdm_store_update_logs(s, sdm_store_now(s)) < 0) return false;
+  sdm_log_get_config(l, &cfg);
+  if (!cfg.derives_segment_bytes || cfg.retention_bytes < 0) return false;
+  sdm_limit_retain(s, l, &cfg, sdm_store_now(s));
+  return true;
 }
 
 static void watch_rolls(sdm_limit_watch *w, sdm_store *s) {
@@ -46,17 +59,56 @@ static void watch_rolls(sdm_limit_watch *w, sdm_store *s) {
   size_t count;
   if (sdm_store_select_logs(s, has_changed, 0, &logs, &count) < 0) return;
   for (size_t i = 0; i < count && !atomic_load(&s->env.stopping); i++) {
-    sdm_log_config cfg;
-    if (!has_rolled(logs[i]) || sdm_store_update_logs(s, sdm_store_now(s)) < 0) continue;
-    sdm_log_get_config(logs[i], &cfg);
-    if (!cfg.derives_segment_bytes || cfg.retention_bytes < 0) continue;
-    retain_after_roll(s, logs[i], &cfg, sdm_store_now(s));
-    note_busy(w);
+    if (sdm_limit_retain_if_rolled(s, logs[i])) note_busy(w);
   }
   sdm_logs_unref(logs, count);
 }
 
 /* ---- store.max.bytes ---- */
+
+/* A failure is left to the cleaner, which reports it. */
+static void compact_if_due(sdm_store *s, sdm_log *l, const sdm_options *o, int64_t now) {
+  sdm_log_config cfg;
+  sdm_log_get_config(l, &cfg);
+  if (!sdm_cleaning_may_try(l, now, o->cleaner_backoff_ms)) return;
+  sdm_clean_options cleaning = sdm_store_clean_options(s, false);
+  cleaning.throttle = NULL; /* The store is growing meanwhile. */
+  sdm_log_age(l, &cfg, INT64_MAX, now, &(sdm_maintain_report){0});
+  sdm_clean_held(s, l, &cfg, &cleaning, now, &(sdm_compact_report){0});
+}
+
+/* A script's pass is left out: it may take long, and not every process can run it. */
+static bool is_plainly_compacted(sdm_store *s, const sdm_topic_entry *t) {
+  sdm_log_config cfg = {0};
+  sdm_mutex_lock(&s->lock);
+  sdm_config_effective(&t->config, &s->defaults, &cfg);
+  sdm_mutex_unlock(&s->lock);
+  return t->state == SDM_TOPIC_LIVE && sdm_is_compacted(&cfg) && !cfg.policy_script[0];
+}
+
+static void reclaim_replaced_values(sdm_store *s, int64_t now) {
+  sdm_options o = sdm_store_copy_options(s);
+  sdm_usage usage = {0};
+  sdm_topic_entry *topics;
+  size_t count;
+  if (!o.cleaner_enable || sdm_usage_of_store(s, &usage) < 0) return;
+  if (usage.lasting <= sdm_store_limit(s) || sdm_store_copy_topics(s, &topics, &count) != 0) return;
+  for (const sdm_topic_entry *t = topics; t < topics + count; t++) {
+    sdm_log *l;
+    if (!is_plainly_compacted(s, t)) continue;
+    for (int32_t p = 0; p < t->partitions && sdm_store_log(s, t, p, now, &l) == 0; p++) {
+      compact_if_due(s, l, &o, now);
+      sdm_log_unref(l);
+    }
+  }
+  sdm_free(topics);
+}
+
+void sdm_limit_keep(sdm_store *s, int64_t now) {
+  if (sdm_store_limit(s) < 0) return;
+  reclaim_replaced_values(s, now);
+  sdm_limit_enforce(s, now, &(sdm_maintain_report){0});
+}
 
 static int count_appended(sdm_store *s, int64_t *out) {
   sdm_log **logs;
@@ -83,7 +135,7 @@ static void watch_growth(sdm_limit_watch *w, sdm_store *s) {
   sdm_usage usage = {0};
   if (sdm_usage_of_store(s, &usage) < 0) return;
   int64_t room = limit - usage.lasting - usage.deleted;
-  if (room < 0) sdm_limit_enforce(s, sdm_store_now(s), &(sdm_maintain_report){0});
+  if (room < 0) sdm_limit_keep(s, sdm_store_now(s));
   w->limit = limit;
   w->appended = appended;
   w->allowance = sdm_max(room / 2, sdm_max(limit / 64, 1 << 18));

@@ -15,6 +15,14 @@ typedef struct sdm_limit_watch {
 
 void sdm_limit_watch_step(sdm_limit_watch *w, sdm_store *s);
 
+/* The parts of a step, for a writer without background work. The first applies the retention of a
+** partition with a derived segment.bytes, and the second does so if that has rolled. */
+void sdm_limit_retain(sdm_store *s, sdm_log *l, const sdm_log_config *cfg, int64_t now);
+bool sdm_limit_retain_if_rolled(sdm_store *s, sdm_log *l);
+
+/* Enforces store.max.bytes, after the compactions that are due. */
+void sdm_limit_keep(sdm_store *s, int64_t now);
+
 /* The longest wait for the next step. It is short while limits are being reached. */
 int64_t sdm_limit_watch_pause_ms(const sdm_limit_watch *w);
 
