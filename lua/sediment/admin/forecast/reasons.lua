@@ -203,7 +203,11 @@ local function when(run, now, verb)
     local expiry = moment(run.estimate, now)
     return ("%s by %s, unless compaction merges or shrinks segments first"):format(verb, expiry)
   end
-  if not last and first <= now then return "retained with no deadline" end
+  if not last and first <= now then
+    local awaits_script = run.rule == "policy_script"
+    return awaits_script and "retained until the policy script removes them"
+      or "retained with no deadline"
+  end
   if not last then
     return ("%s not before %s, with no deadline"):format(verb, moment(first, now))
   end
