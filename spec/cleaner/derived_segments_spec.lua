@@ -103,6 +103,10 @@ describe("derived segments", function()
     assert.is_true(append_year(support.topic { retention_ms = "1d" }) <= 6)
   end)
 
+  it("do not split history that only a size limits", function()
+    assert.is_true(append_year(support.topic { retention_bytes = "1GB" }) <= 3)
+  end)
+
   it("split history that leaves the local disk only as its whole retention does", function()
     assert.is_true(append_year(tiered { local_retention_ms = "1d" }) <= 60)
   end)

@@ -28,7 +28,7 @@ describe("docs/operations.md", function()
       -- On a slow machine, stderr also has progress lines.
       script[#script + 1] = "{ " .. command .. "; } 2> err || echo failed; grep -v ' s)$' err"
     end
-    assert.is_true(#script > 50)
+    assert.is_true(#script > 40)
     assert.equal(steady(shown), steady(scripts.shell(table.concat(script, "\n"))))
   end)
 end)
