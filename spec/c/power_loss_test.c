@@ -268,9 +268,9 @@ TEST(a_crash_while_opening_hides_no_torn_tail) {
 
 /* ---- store.max.bytes ---- */
 
-enum { LIMITED_SEGMENTS = 6, YIELDED_SEGMENTS = 3, LIMITED_VALUE_BYTES = 20000 };
+enum { LIMITED_SEGMENTS = 6, YIELDED_SEGMENTS = 3, LIMITED_VALUE_BYTES = 20000, LARGE_VALUE_BYTES = 400000 };
 
-/* Each segment has one record, so the records from the log start on must all be there. */
+/* The records from the log start on must all be there. */
 static void check_suffix(opened *o, int64_t latest_start) {
   sdm_reader *r = NULL;
   sdm_record record;
@@ -296,29 +296,33 @@ static void check_limited(sim_disk *d, int64_t now) {
   sim_free(d);
 }
 
-TEST(the_store_limit_takes_only_the_oldest_segments) {
-  static char value[LIMITED_VALUE_BYTES + 1];
+static void crash_while_yielding(int value_bytes, bool rolls) {
+  static char value[LARGE_VALUE_BYTES + 1];
   sdm_setting enrolled = integer("retention.bytes", 1000000000);
   crashes c = {.disk = sim_new(), .now = T0, .check = check_limited};
   sdm_maintain_report report = {0};
   sdm_usage usage = {0};
   opened o;
   if (!open_store(c.disk, &(sdm_settings){&enrolled, 1}, T0, &o)) return;
-  memset(value, 'v', LIMITED_VALUE_BYTES);
+  memset(value, 'v', (size_t)value_bytes);
+  value[value_bytes] = 0;
   for (int i = 0; i < LIMITED_SEGMENTS; i++) {
     put(&o, "k", value, T0);
-    roll(&o, T0);
+    if (rolls) roll(&o, T0);
   }
   flush(&o, T0);
   CHECK_INT(sdm_store_maintain(o.store, T0, &report), 0);
   CHECK_INT(sdm_usage_of_store(o.store, &usage), 0);
-  sdm_setting limit = integer("store.max.bytes", usage.lasting - (2 * YIELDED_SEGMENTS - 1) * LIMITED_VALUE_BYTES / 2);
+  sdm_setting limit = integer("store.max.bytes", usage.lasting - (2 * YIELDED_SEGMENTS - 1) * value_bytes / 2);
   CHECK_INT(sdm_store_set_defaults(o.store, &(sdm_settings){&limit, 1}), 0);
   sim_set_hook(c.disk, crash_before_call, &c);
   CHECK_INT(sdm_store_maintain(o.store, T0, &report), 0);
   sim_set_hook(c.disk, NULL, NULL);
-  CHECK_INT(report.segments, YIELDED_SEGMENTS);
+  CHECK_INT(sdm_log_start(o.log), YIELDED_SEGMENTS);
   CHECK(c.states > 100);
   die(&o);
   sim_free(c.disk);
 }
+
+TEST(the_store_limit_takes_only_the_oldest_segments) { crash_while_yielding(LIMITED_VALUE_BYTES, true); }
+TEST(the_store_limit_takes_only_the_front_of_a_large_segment) { crash_while_yielding(LARGE_VALUE_BYTES, false); }
