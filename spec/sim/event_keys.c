@@ -1,8 +1,9 @@
 /* The key pass of an event topic on the simulated disk, with a crash at every call.
 **
-** The script deletes a key whose last value is closed, and keeps the last KEPT records of any other.
-** After a crash, each key's records must be a suffix of those that it had, and a key that stays must
-** have its last KEPT. The next pass must finish the work, and the shared table must equal the log.
+** The script deletes a key whose last value is closed, and keeps the last KEPT records of any
+** other. After a crash, each key's records must be a suffix of those that it had, and a key that
+** stays must have its last KEPT. The next pass must finish the work, and the shared table must
+** equal the log.
 */
 #include "base/mem.h"
 #include "command.h"
