@@ -80,7 +80,8 @@ static void check_names(lua_State *L) {
     if (*known) continue;
     bool is_limit = strcmp(name, "store_max_bytes") == 0 || strcmp(name, "store.max.bytes") == 0;
     const char *there = is_limit ? "set it with store:set_defaults or `sediment defaults`"
-                        : sdm_config_has(name) ? "it is a topic config: put it in defaults= or in store:topic(name, {...})"
+                        : sdm_config_has(name) ? "it is a topic config: put it in defaults= or "
+                                                 "in store:topic(name, {...})"
                         : strcmp(name, "partitions") == 0 ? "it is a topic config: put it in store:topic(name, {...})"
                         : sdm_options_has(name) ? "it is a store option: put it in options=" : NULL;
     if (there) sdml_refuse(L, 2, "unknown option '%s'; %s", name, there);
