@@ -19,7 +19,7 @@ describe("a read that must not block", function()
   after_each(fixture.cleanup)
 
   local function large_segment()
-    local f = fixture.new()
+    local f = fixture.new { segment_bytes = "1GiB" }
     for _ = 1, 400 do assert(f.topic:append("k", VALUE)) end
     support.now = support.now + 1
     assert(f.topic:append("k", "last") and f.topic:roll())
