@@ -13,7 +13,7 @@ end
 local FORMER = { ["retention.ms"] = 604800000, ["max.compaction.lag.ms"] = 2 ^ 63 }
 
 local function is_built_in(config, entry)
-  if entry.source == "default" then return true end
+  if entry.source == "default" or entry.source == "derived" then return true end
   return entry.source == "store" and FORMER[config] ~= nil and entry.value + 0.0 == FORMER[config]
 end
 
