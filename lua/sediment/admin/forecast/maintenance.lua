@@ -10,7 +10,7 @@ local raw = require "sediment.topic.raw"
 local maintenance = {}
 
 local must = errors.must
-local unpack = table.unpack or unpack
+local unpack = table.unpack or rawget(_G, "unpack")
 
 local ORDER = "compaction comes first, and can change what retention deletes"
 local EXPIRY = "keys expire before the script sees them"
@@ -119,7 +119,7 @@ end
 ---@param at integer
 ---@return sediment.topic_preview
 local function preview_topic(topic, name, groups, at)
-  local row = { topic = name, rules = {} }
+  local row = { topic = name, rules = {} } ---@type table<string, any>
   for _, field in ipairs(COUNTS) do row[field] = 0 end
   group_status.add_awaited(groups, name, must(topic:config()))
   local readers = readers_of(groups, name)
