@@ -41,7 +41,8 @@ local function write(world, step, topic, value)
   local done, outcome, errors = world:command(words, true, step.crash)
   local clean = world:time "command" -- The command also runs overdue maintenance.
   if outcome == "failed" then
-    if not errors:find "retention" then fault("sediment %s failed: %s", words[1], errors) end
+    local is_no_table = errors:find "retention" or errors:find "is a log of events"
+    if not is_no_table then fault("sediment %s failed: %s", words[1], errors) end
     world:observe(nil, { clean = clean })
     return
   end
