@@ -43,13 +43,10 @@ local function best_seed(last, wanted)
   return best
 end
 
--- In most random histories the rival can lose its claim to a tier thread.
-local function claim_without_thread(options)
-  local steps = require("lifecycle.script").parse [[
-create policy=delete tiered=true segment_bytes=300 retention_hours=168
-append
-rival_claim
-]]
+-- Few random histories have a tiered topic, and in most the rival can lose its claim to a thread.
+local function run_on_tier(operation, options)
+  local create = "create policy=delete tiered=true segment_bytes=300 retention_hours=168"
+  local steps = require("lifecycle.script").parse(create .. "\nappend\n" .. operation .. "\n")
   assert.is_nil(history.run(steps, options))
 end
 
@@ -68,10 +65,11 @@ describe("random histories", function()
       local fault = history.run(steps, options)
       if fault then error(history.report(seed, history.shrink(steps, fault, options)), 0) end
       local left = uncovered(options.counts)
-      left.rival_claim = nil
+      left.rival_claim, left.tier_outage = nil, nil
       if i >= FEWEST and not next(left) then break end
     end
-    claim_without_thread(options)
+    run_on_tier("rival_claim", options)
+    run_on_tier("tier_outage", options)
     assert.same({}, uncovered(options.counts))
     local answered, failed = 0, 0
     for _, counts in pairs(options.counts) do
