@@ -96,8 +96,10 @@ local function add_partition(row, forecast, cut)
   row.expired_keys = row.expired_keys + preview.expired_keys
   row.script_keys = row.script_keys + (script and script.keys or 0)
   row.estimate = row.estimate or doubt_of(forecast, cut)
-  row.failure = row.failure or forecast.retention_failure or forecast.cleaner_failure
-    or forecast.holds_failure or script and (script.value_failure or script.partition_failure)
+  local key_failure = script and (script.value_failure or script.partition_failure)
+  local run_failure = forecast.retention_failure or forecast.cleaner_failure
+    or forecast.holds_failure
+  row.failure = row.failure or run_failure or key_failure
   add_rules(row.rules, forecast)
 end
 
