@@ -9,8 +9,9 @@
 int sdm_defaults_merge(sdm_store *s, const sdm_store_options *given);
 
 /* Adds to a topic's configs what it inherits from a program that opens it (inheritance.h); holding
-** store->lock. `passed` has that program's defaults, or is NULL. */
-void sdm_defaults_inherit(const sdm_store *s, const char *topic, sdm_config_set *config,
+** store->lock. `passed` has that program's defaults, or is NULL. Returns whether the configs
+** have changed. */
+bool sdm_defaults_inherit(const sdm_store *s, const char *topic, sdm_config_set *config,
                           const sdm_config_set *passed);
 
 /* Whether that would change the topic. */

@@ -25,6 +25,11 @@ local function scan()
   return function() return count(topic:records()) end
 end
 
+local function scan_empty()
+  local topic = assert(inputs.open():topic("t", {}))
+  return inputs.for_each_key(SHORT_READS, function() return count(topic:records()) == 0 end)
+end
+
 local function scan_for_key()
   local topic, key = new_log(inputs.open()), inputs.key(7)
   return function()
@@ -92,6 +97,7 @@ return {
   { name = "read floor", per = "record", prepare = floor, is_floor = true },
   { name = "records", per = "record", beside = "read floor", prepare = scan },
   { name = "records, key", per = "record", beside = "records", prepare = scan_for_key },
+  { name = "records, empty", per = "call", beside = "records", prepare = scan_empty },
   { name = "page of 50", per = "call", beside = "records", prepare = at_random_offsets(page) },
   { name = "page of 50, reverse", per = "call", beside = "page of 50",
     prepare = at_random_offsets(reverse_page) },

@@ -28,6 +28,21 @@ static int declared_formats(lua_State *L) {
   return 2;
 }
 
+/* core.has_had_records(topic) -> boolean; false if that cannot be found out */
+static int has_had_records(lua_State *L) {
+  sdml_topic *t = sdml_topic_check(L, 1);
+  int count = sdm_topic_partitions(t->topic);
+  bool has_records = false;
+  for (int p = 0; p < count && !has_records; p++) {
+    sdm_log *log;
+    int64_t latest = 0;
+    int rc = sdm_topic_checked_log(t->topic, p, sdml_last_now(t->store), &log);
+    has_records = rc >= 0 && sdm_log_latest(log, &latest) >= 0 && latest > 0;
+  }
+  lua_pushboolean(L, has_records);
+  return 1;
+}
+
 /* core.claim_kind(topic, kind) -> true | nil, message, code */
 static int claim_kind(lua_State *L) {
   sdm_topic_kind kind = sdml_check_kind(L, 2);
@@ -51,6 +66,7 @@ static int script_deletes_segments(lua_State *L) {
 const luaL_Reg sdml_kv_functions[] = {
     {"topic_kind", topic_kind},
     {"declared_formats", declared_formats},
+    {"has_had_records", has_had_records},
     {"claim_kind", claim_kind},
     {"script_removes_events", script_removes_events},
     {"script_deletes_segments", script_deletes_segments},

@@ -3,7 +3,6 @@
 local core = require "sediment.core"
 local declared = require "sediment.topic.declared"
 local errors = require "sediment.base.errors"
-local first_load = require "sediment.topic.first_load"
 local load_settings = require "sediment.topic.load_settings"
 
 local formats = {}
@@ -50,7 +49,7 @@ function formats.inherit(source, target, names)
   if target.is_cluster or not source.topic then return end
   names = names or names_of(source)
   check_conflict(source, target, names)
-  if first_load.has_had_records(target.topic) then return end
+  if core.has_had_records(target.topic) then return end
   inherit_configs(target.topic, names)
   if not is_empty(load_settings.read(target.topic)) then return end
   load_settings.write(target.topic, load_settings.read(source.topic))

@@ -19,23 +19,13 @@ local first_load = {}
 first_load.REOPEN = "topic '%s' was loaded or recreated with other formats after this handle was "
   .. "opened; open it again"
 
---- Whether the topic has ever had a record. It returns false if that cannot be found out.
----@param topic sediment.topic a raw local handle
----@return boolean
-function first_load.has_had_records(topic)
-  for p = 0, (topic:partitions() or 0) - 1 do
-    if (topic:latest(p) or 0) > 0 then return true end
-  end
-  return false
-end
-
 --- Whether `load` has saved how it reads the topic's files.
 ---@param topic sediment.topic a raw handle
 ---@return boolean
 function first_load.has_run(topic) return next(load_settings.read(topic).options) ~= nil end
 
 --- Returns the formats that a handle must take instead of those of its watch, or nil. Call it after
---- reading a record, or after `has_had_records`; nothing can then come between the two.
+--- reading a record, or after core.has_had_records; nothing can then come between the two.
 ---@param watch sediment.first_load.watch
 ---@param topic sediment.topic a raw local handle
 ---@return sediment.first_load.watch?

@@ -3,7 +3,6 @@
 local lazy = require "sediment.base.lazy"
 local raw_access = require "sediment.topic.raw"
 
-local late_reads = lazy.require "sediment.format.topic.late_reads"
 local reads = lazy.require "sediment.format.topic.reads"
 local topics = lazy.require "sediment.format.topic.handle"
 
@@ -44,16 +43,26 @@ function formatted.attach_later(handle, format, key_format)
   if format or key_format then topics.convert(handle, format, key_format) end
 end
 
+-- These two are functions of their own, because LuaJIT does not compile one that has a closure.
+local function records_with_formats(records, log, options)
+  local function read(_, other_options) return records(log, other_options, options) end
+  return reads.records(read, log, options)
+end
+
+local function record_with_formats(record, log, offset, p, options)
+  local function read() return record(log, offset, p, options) end
+  return reads.record(read, log, offset, p, options)
+end
+
 --- Adds the two options to a method `records`.
 ---@param records function
 ---@return function
 function formatted.records(records)
   return function(log, options)
-    local read = watches[log] and late_reads.records(records, options) or records
     local has_format = type(options) == "table"
       and (options.format ~= nil or options.key_format ~= nil)
-    if has_format then return reads.records(read, log, options) end
-    return read(log, options)
+    if not has_format then return records(log, options) end
+    return records_with_formats(records, log, options)
   end
 end
 
@@ -62,9 +71,8 @@ end
 ---@return function
 function formatted.record(record)
   return function(log, offset, p, options)
-    local read = watches[log] and late_reads.record(record, options) or record
-    if options ~= nil then return reads.record(read, log, offset, p, options) end
-    return read(log, offset, p)
+    if options == nil then return record(log, offset, p) end
+    return record_with_formats(record, log, offset, p, options)
   end
 end
 

@@ -3,6 +3,7 @@
 -- A table takes a new format of its values in place. A key format needs another object
 -- (key_format.lua), so there it fails until the program opens it again. A job does that by itself.
 local codecs = require "sediment.table.values.codec"
+local core = require "sediment.core"
 local errors = require "sediment.base.errors"
 local fields = require "sediment.table.fields"
 local first_load = require "sediment.topic.first_load"
@@ -83,7 +84,7 @@ end
 function late_formats.check(tbl)
   if tbl.closed or tbl.life.closed then return true end
   local has_read = tbl.map and tbl.source and (tbl.source:position(0) or 0) > 0
-  local is_final = has_read or first_load.has_had_records(tbl.topic)
+  local is_final = has_read or core.has_had_records(tbl.topic)
   local found = first_load.find(tbl.declaration.watch, tbl.topic)
   tbl.rejects_formats = found ~= nil and not take(tbl, found)
   fields.choose_checks(tbl)
