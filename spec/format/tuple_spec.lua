@@ -47,6 +47,40 @@ describe("the bytes of a tuple", function()
     assert.equal(tuple.bytes { 2 ^ 53 }, tuple.bytes { "9007199254740992" })
     assert.same({ "a\0", 1.5, "7" }, tuple.parts(tuple.bytes { "a\0", 1.5, "7" }))
   end)
+
+  -- 1 + 2^-17 is 1.00000762939453125. Lua 5.4 rounds that tie to even, and Debian's LuaJIT up.
+  it("have the digits that this Lua prints for a fraction, so stored keys are found", function()
+    for i = 1, 1023 do
+      local n = 1 + i * 2 ^ -17
+      local digits = ("%.16e"):format(n):match "^1%.(%d-)0*e"
+      assert.equal("\1p5001" .. digits .. "\0", tuple.bytes { n })
+    end
+    for _, stored in ipairs { "\1p50010000076293945312\0", "\1p50010000076293945313\0" } do
+      assert.same({ 1 + 2 ^ -17 }, tuple.parts(stored))
+    end
+  end)
+
+  it("count digits as an integer only from 2^53 up to 399 bytes", function()
+    for _, text in ipairs { "9007199254740991", "09007199254740992", ("1"):rep(400), "-" } do
+      assert.equal(text .. "\0", tuple.bytes { text })
+    end
+    assert.equal("\1p898" .. ("1"):rep(399) .. "\0", tuple.bytes { ("1"):rep(399) })
+    assert.equal(tuple.bytes { -2 ^ 70 }, tuple.bytes { "-1180591620717411303424" })
+  end)
+
+  it("can be long", function()
+    for _, size in ipairs { 340, 911, 912, 1423, 1424, 20000 } do
+      local parts = { ("\0"):rep(size), ("7"):rep(size + 60), -1e308 }
+      local bytes = tuple.bytes(parts)
+      assert.equal(("\1\1"):rep(size) .. "\0" .. parts[2] .. "\0" .. tuple.part(-1e308), bytes)
+      assert.equal(bytes, tuple.bytes(tuple.text(bytes)))
+    end
+  end)
+
+  it("are read as strings where another producer has written no number", function()
+    assert.equal('["\\u0001p500","\\u0001x","\\u0001"]', tuple.text "\1p500\0\1x\0\1\0")
+    assert.is_nil(tuple.text "a")
+  end)
 end)
 
 describe("a table with key_format = tuple", function()

@@ -70,6 +70,8 @@ return function(input)
   tuple.parts(input)
   tuple.last(input)
   tuple.text(input)
+  tuple.text(input:rep(40) .. "\0") -- It ends as a tuple does, and may not fit on the C stack.
+  check_round_trip({ input:rep(40) .. "x" }, tuple.bytes { input:rep(40) .. "x" })
   local spelled = tuple.bytes(input)
   if spelled and spelled ~= "" then check_round_trip(tuple.parts(spelled), spelled) end
 
