@@ -110,6 +110,10 @@ void sdm_table_set_partitioning(sdm_table *t, sdm_partitioning partitioning);
 ** `place` is the result of an earlier search for its key, or NULL. */
 int sdm_table_apply(sdm_table *t, uint32_t index, sdm_table_partition *p, const sdm_record *r,
                     const sdm_table_place *place);
+
+/* The same for up to SDM_TABLE_GROUP records. Within a fill (fill.h), it commits nothing. */
+int sdm_table_apply_group(sdm_table *t, uint32_t index, sdm_table_partition *p,
+                          const sdm_record *records, int count);
 uint32_t sdm_table_record_hash(const sdm_record *r);
 
 /* Call when every partition has been read: expires keys, then shows the file to readers. */

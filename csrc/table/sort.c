@@ -31,8 +31,8 @@ struct sdm_table_sort {
   size_t count, capacity;
   item prefix; /* of all keys that have been read */
   queue sorted;
-  item unsorted[RUN_MAX]; /* These two are for sorting the keys of one step. */
-  run singles[RUN_MAX];
+  item unsorted[RUN_MAX]; /* These three are for sorting the keys of one step. */
+  run singles[RUN_MAX], spare[RUN_MAX / 2];
 };
 
 static sdm_table_key key_of(const sdm_table_sort *s, const item *i) {
@@ -79,6 +79,21 @@ static const item *take_lowest(const sdm_table_sort *s, queue *q) {
   }
   place(s, q, at, next);
   return lowest;
+}
+
+/* A merge sort, which takes one comparison for each key if they are already in order. */
+static void sort_singles(sdm_table_sort *s, run *runs, size_t count) {
+  size_t half = count / 2;
+  if (half > 1) sort_singles(s, runs, half);
+  if (count - half > 1) sort_singles(s, runs + half, count - half);
+  if (half == 0 || precedes(s, runs[half - 1], runs[half])) return;
+
+  const run *left = memcpy(s->spare, runs, half * sizeof *runs), *left_end = left + half;
+  const run *right = runs + half, *right_end = runs + count;
+  while (left < left_end && right < right_end) {
+    *runs++ = precedes(s, *right, *left) ? *right++ : *left++;
+  }
+  while (left < left_end) *runs++ = *left++;
 }
 
 /* A shorter prefix changes the heads, but not the order of the runs. */
@@ -165,12 +180,11 @@ static int add_run(sdm_table_file *f, sdm_table_sort *s, uint64_t *work) {
   if (!runs) return sdm_no_memory();
   s->sorted.runs = runs;
 
-  queue singles = {.runs = s->singles};
   item *items = &s->items[s->count];
-  for (size_t i = 0; i < keys; i++)
-    place(s, &singles, singles.count++, run_from(s, &s->unsorted[i]));
+  for (size_t i = 0; i < keys; i++) s->singles[i] = run_from(s, &s->unsorted[i]);
+  sort_singles(s, s->singles, keys);
   for (size_t i = 0; i < keys; i++) {
-    items[i] = *take_lowest(s, &singles);
+    items[i] = *s->singles[i].first;
     items[i].ends_run = i == keys - 1;
   }
   s->count += keys;

@@ -174,6 +174,11 @@ int sdm_table_defer_commit(sdm_table_file *f) {
   return finish_change(f);
 }
 
+int sdm_table_store_uncommitted(sdm_table_file *f) {
+  SDM_ASSERT(f->state.is_filling && !f->state.ready);
+  return finish_change(f);
+}
+
 int sdm_table_commit_partition(sdm_table_file *f, uint32_t index, const sdm_table_partition *p) {
   if (index >= f->header.partitions) return sdm_table_file_corrupt(f);
   uint64_t checksum = sdm_table_partition_checksum(f, index, p);

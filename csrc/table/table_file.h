@@ -80,7 +80,8 @@ typedef struct sdm_table_state {
   uint16_t is_hot;                        /* 1 if a handle with many writes began the rewrite */
   int64_t forgotten_ms;                   /* the latest timestamp of a forgotten tombstone */
   uint16_t is_blurred, has_blurred_goals; /* span.h */
-  uint32_t ready;               /* 1 once the build has reached the end of every partition */
+  uint16_t ready;               /* 1 once the build has reached the end of every partition */
+  uint16_t is_filling;          /* fill.h */
   uint64_t expiring, expire_at; /* the partitions that are expiring, and the scan's position */
   uint64_t next_seed;           /* identifies the file that will replace this one, or 0 */
   uint64_t copied;              /* in that file: the bytes of the old heap that it covers */
@@ -187,5 +188,8 @@ int sdm_table_allocate_slots(sdm_table_file *f, uint64_t from, uint64_t to);
 /* Finishes a change to a file that has no readers yet. The file is invalid until the next commit,
 ** so nobody continues it after a crash. */
 int sdm_table_defer_commit(sdm_table_file *f);
+
+/* Finishes a change within a fill (fill.h). */
+int sdm_table_store_uncommitted(sdm_table_file *f);
 
 #endif

@@ -1,6 +1,6 @@
 /* Kills the writer of a shared table after each instruction that changes the table's files, on a
-** real disk. It applies records, expires keys, splits a tree's leaf and rewrites the file. A reader
-** checks the table after every such instruction, while the writer is stopped. */
+** real disk. It builds the file, applies records, expires keys, splits a tree's leaf and rewrites
+** the file. A reader checks the table after every such instruction, while the writer is stopped. */
 #include <fcntl.h>
 #include <signal.h>
 #include <sys/ptrace.h>
@@ -32,11 +32,11 @@ static int force_rewrite(sdm_table *t, void *unused) {
   return sdm_table_force_rewrite(t);
 }
 
-typedef enum work { UPDATE, REWRITE, PUT } work;
+typedef enum work { UPDATE, REWRITE, PUT, BUILD } work;
 
 static _Noreturn void write_traced(const char *root, work kind) {
   fixture f = fixture_open(sdm_fs_posix(), root, NOW);
-  REQUIRE(sdm_table_attach(f.table) == 0);
+  REQUIRE(sdm_table_attach(f.table) == (kind == BUILD ? SDM_NOT_FOUND : 0));
   sdm_record r = {
       .key = "\7", .key_size = 1, .value = &(uint32_t){2}, .value_size = 4, .timestamp = NOW};
   REQUIRE(sdm_log_latest(fixture_log(&f, 1), &r.offset) == 0);
@@ -75,6 +75,18 @@ static void check_reads(fixture *f, const uint32_t before[KEYS], const uint32_t 
   REQUIRE(fixture_walk(f, false, walked) == 0 && memcmp(walked, shown, sizeof walked) == 0);
 }
 
+static void check_build(fixture *f, const uint32_t after[KEYS]) {
+  int rc = sdm_table_attach(f->table);
+  REQUIRE(rc == 0 || rc == SDM_NOT_FOUND);
+  if (f->table->view) check_reads(f, after, after);
+}
+
+static bool is_filling(fixture *f) {
+  sdm_table_state state = {0};
+  if (f->table->file) REQUIRE(sdm_table_read_state(f->table->file, &state) == 0);
+  return state.is_filling;
+}
+
 static bool is_committed(fixture *f) {
   sdm_table_state state;
   REQUIRE(sdm_table_read_state(f->table->view, &state) == 0);
@@ -87,10 +99,10 @@ static bool kill_after(const char *root, work kind, uint64_t changes) {
   int status = 0;
   fixture f = fixture_open(sdm_fs_posix(), root, NOW);
   for (uint8_t key = 0; key < 6; key += 2) fixture_write(&f, key, 1, false);
-  bool splits = fixture_is_ordered && kind != REWRITE;
+  bool splits = fixture_is_ordered && (kind == UPDATE || kind == PUT);
   for (int i = 3; splits && i < SDM_NODE_WORDS / 2; i++)
     fixture_write(&f, (uint8_t)(10 + i), 1, false);
-  fixture_check(&f);
+  if (kind != BUILD) fixture_check(&f);
   fixture_replay(&f, before);
   if (kind != PUT) {
     REQUIRE(sdm_log_delete_records(fixture_log(&f, 0), 1, NOW, &(int64_t){0}) == 0);
@@ -106,9 +118,10 @@ static bool kill_after(const char *root, work kind, uint64_t changes) {
     uint64_t old = hash;
     bool changed = (hash = hash_files(f.table)) != old;
     if (changed && kind == PUT) check_put(&f);
-    if (changed && kind != PUT) check_reads(&f, before, after);
+    if (changed && kind == BUILD) check_build(&f, after);
+    if (changed && (kind == UPDATE || kind == REWRITE)) check_reads(&f, before, after);
     if (kind == PUT && is_committed(&f)) changes = 1; /* Its slot is not stored yet. */
-    bool due = changed && --changes == 0;
+    bool due = changed && (kind != BUILD || is_filling(&f)) && --changes == 0;
     REQUIRE((due ? kill(pid, SIGKILL) : ptrace(PTRACE_SINGLESTEP, pid, NULL, NULL)) == 0);
   }
   if (WIFEXITED(status) && WEXITSTATUS(status) == 77) {
@@ -118,7 +131,8 @@ static bool kill_after(const char *root, work kind, uint64_t changes) {
   }
   REQUIRE(status == (changes == 0 ? SIGKILL : 0));
   fixture_check(&f);
-  REQUIRE(f.table->note.code == 0); /* It was recovered, not rebuilt. */
+  bool was_rebuilt = f.table->note.code != 0;
+  REQUIRE(was_rebuilt == (kind == BUILD && changes == 0)); /* All else is recovered. */
   fixture_drop(&f);
   REQUIRE(remove_tree(root) == 0);
   return changes == 0;
@@ -140,6 +154,8 @@ int main(int argc, char **argv) {
     for (uint64_t changes = 1; kill_after(root, (work)(mode % 2), changes); changes += stride)
       kills++;
   }
+  REQUIRE(kill_after(root, BUILD, 1));
+  for (uint64_t changes = 8; kill_after(root, BUILD, changes); changes += every * 7) kills++;
   printf("table_steps: %llu passed, 0 failed\n", (unsigned long long)kills);
   return 0;
 }

@@ -10,6 +10,7 @@
 #include "store/table/ends.h"
 #include "store/topic.h"
 #include "table/expiry.h"
+#include "table/fill.h"
 #include "table/rewrite.h"
 #include "table/span.h"
 #include "table/sync.h"
@@ -129,18 +130,10 @@ static int open_reader(sdm_table *t, update *u, sdm_log *log, int64_t from, int6
 }
 
 static int apply_group(sdm_table *t, uint32_t index, sdm_table_partition *p, group *g) {
-  const void *slots[SDM_TABLE_GROUP];
-  int count = g->count, rc = 0;
+  int count = g->count;
   g->count = 0;
   g->used = 0;
-  for (int i = 0; i < count; i++) {
-    const sdm_record *r = &g->records[i];
-    slots[i] = r->key_size < 0 ? NULL : sdm_table_home(t->file, r->key, (size_t)r->key_size);
-  }
-  sdm_table_prefetch_all(slots, count);
-  for (int i = 0; rc == 0 && i < count; i++)
-    rc = sdm_table_apply(t, index, p, &g->records[i], NULL);
-  return rc;
+  return sdm_table_apply_group(t, index, p, g->records, count);
 }
 
 static const void *keep(group *g, const void *bytes, int32_t size) {
@@ -182,6 +175,14 @@ static int read_records(sdm_table *t, update *u, sdm_table_partition *p) {
   u->goal = p->position; /* An open transaction ends the read early. */
   close_reader(t);
   return 0;
+}
+
+static int read_in_fill(sdm_table *t, update *u, sdm_table_partition *p) {
+  int rc = sdm_table_begin_fill(t->file);
+  if (rc != 0) return rc;
+  rc = read_records(t, u, p);
+  int ended = t->file ? sdm_table_end_fill(t->file, u->partition, p) : 0; /* or was discarded */
+  return ended < 0 ? ended : rc;
 }
 
 /* Assumes that the partitions are alike, which is close enough to size a file. */
@@ -228,7 +229,7 @@ static int update_partition(sdm_table *t, update *u) {
     if (p.position >= u->goal) continue; /* The log start has passed it. */
     if (u->budget <= 0) return SDM_TABLE_MORE;
     rc = open_reader(t, u, log, p.position, u->goal);
-    if (rc == 0) rc = read_records(t, u, &p);
+    if (rc == 0) rc = read_in_fill(t, u, &p);
     t->fraction_read = fraction_read(t, u, &p);
     if (rc == 0) continue;
     if (rc == SDM_WOULD_BLOCK) return SDM_TABLE_LOCKED;
