@@ -25,6 +25,10 @@ build/bench/$(1)/sqlite_module.so: bench/applications/sqlite_module.c Makefile b
 	@mkdir -p $$(@D)
 	$$(COMPILE) $$(CFLAGS_$(1)) -shared -o $$@ $$< -lsqlite3
 
+build/bench/$(1)/cache_peers.so: $$(wildcard bench/cache/*.[ch]) Makefile bench/bench.mk
+	@mkdir -p $$(@D)
+	$$(COMPILE) $$(CFLAGS_$(1)) -shared -o $$@ $$(filter %.c,$$^) -llmdb -lrdkafka
+
 build/bench/$(1)/probe.so: bench/instructions/probe.c csrc/base/crc32c.c Makefile bench/bench.mk
 	@mkdir -p $$(@D)
 	$$(COMPILE) $$(CFLAGS_$(1)) -shared -o $$@ $$(filter %.c,$$^)
@@ -46,6 +50,7 @@ bench:  ## run the local benchmarks, against the machine's limits and other stor
 	@sh tools/install-deps.sh bench
 	@$(MAKE) $(PARALLEL) built $(BENCHES)
 	@mkdir -p build/bench/data
+	@$(MAKE) bench-cache
 	@for workload in $(if $(ARGS),'$(ARGS)',W1 W2 W3); do $(MAKE) bench-core ARGS="$$workload" || exit 1; done
 	@$(MAKE) bench-peers
 	@$(MAKE) bench-stalls
@@ -70,6 +75,14 @@ bench:  ## run the local benchmarks, against the machine's limits and other stor
 	@$(MAKE) bench-limits
 	@$(MAKE) bench-nginx
 	@$(MAKE) bench-shipping
+
+.PHONY: bench-cache
+CACHE_PEERS := $(foreach k,5.4 luajit,build/bench/$(k)/cache_peers.so build/bench/$(k)/sqlite_module.so)
+
+bench-cache:  ## rebuild a cache from a changelog, beside SQLite, LMDB and a broker (KEYS=1000000)
+	@sh tools/check-numbers.sh KEYS '$(KEYS)' ROUNDS '$(ROUNDS)'
+	@+sh tools/install-deps.sh bench && $(MAKE) $(PARALLEL) built $(CACHE_PEERS)
+	@bench/cache/run $(or $(KEYS),1000000) $(or $(ROUNDS),3) '$(LUA54)' '$(LUAJIT)'
 
 .PHONY: bench-core bench-peers bench-stalls
 BUILD_BENCH = sh tools/install-deps.sh $(1) && $(MAKE) $(PARALLEL) build/bench/$(2) && mkdir -p build/bench/data

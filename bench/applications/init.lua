@@ -27,9 +27,12 @@ local ROWS = { -- name, baseline, application, limit, and LuaJIT's limit if it d
   { "expiry", "elapsed time", upkeep.expiry, 0.01 },
 }
 
+local function add_view(name, case) ROWS[#ROWS + 1] = { name, "SQLite", view_builds(case), 2 } end
+
 for _, kind in ipairs { "map", "join", "sum", "index", "collect" } do
-  local name = "view_build_" .. kind
-  ROWS[#ROWS + 1] = { name, "SQLite", view_builds(kind, 100000), 2, shows_usage = true }
+  add_view("view_build_" .. kind, { kind = kind, rows = 100000 })
+  add_view("view_edit_" .. kind, { kind = kind, rows = 100000, is_edit = true })
+  add_view("view_fields_" .. kind, { kind = kind, rows = 50000, is_large = true })
 end
 
 for _, keys in ipairs { 10000, 100000 } do

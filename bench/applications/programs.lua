@@ -99,7 +99,7 @@ programs.window_table = job(inputs.visits, "window_table", "windows",
   CLOSED:format "json_object('n', n, 'ms', ms)")
 
 local IMPORT = [[sqlite3 $d/db \
-  "PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF; PRAGMA cache_size = -65536" \
+  "PRAGMA journal_mode = TRUNCATE; PRAGMA synchronous = FULL; PRAGMA cache_size = -65536" \
   "PRAGMA locking_mode = EXCLUSIVE; PRAGMA mmap_size = 1073741824" \
   "CREATE TABLE t (id TEXT PRIMARY KEY, customer, status, cents, country, note, at) WITHOUT ROWID" \
   ".import --csv --skip 1 $d/orders.csv t"]]

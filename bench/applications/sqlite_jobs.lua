@@ -1,5 +1,5 @@
--- The scripts of jobs/ as plain loops from a file into SQLite. They commit their position with
--- their results, and close no windows.
+-- The scripts of jobs/ as plain loops from a file into SQLite. Like a job, they commit their
+-- position durably with their results. They close no windows.
 --     lua bench/applications/sqlite_jobs.lua DIRECTORY totals|latest|windows [large]
 local cjson = require "cjson"
 local sqlite = require "sqlite_module"
@@ -61,10 +61,10 @@ function jobs.windows()
 end
 
 sqlite.open(directory .. "/db")
-sqlite.exec [[PRAGMA locking_mode = EXCLUSIVE; PRAGMA synchronous = OFF;
+sqlite.exec [[PRAGMA locking_mode = EXCLUSIVE; PRAGMA synchronous = FULL;
   PRAGMA cache_size = -65536; PRAGMA mmap_size = 1073741824]]
 -- Each commit to a large table changes most pages. Large pages and a rollback journal are then the
--- fastest setting that survives a process crash.
+-- fastest durable setting.
 sqlite.exec(arg[3] == "large" and "PRAGMA page_size = 16384; PRAGMA journal_mode = PERSIST"
   or "PRAGMA journal_mode = WAL")
 jobs[arg[2]]()

@@ -62,7 +62,7 @@ end
 return function(directory, kind)
   sqlite.open(directory .. "/db")
   sqlite.exec [[PRAGMA locking_mode = EXCLUSIVE; PRAGMA journal_mode = WAL;
-    PRAGMA synchronous = OFF; PRAGMA cache_size = -65536; PRAGMA mmap_size = 1073741824;
+    PRAGMA synchronous = FULL; PRAGMA cache_size = -65536; PRAGMA mmap_size = 1073741824;
     PRAGMA temp_store = MEMORY; BEGIN]]
   sqlite.exec(TABLES)
   local commit, begin = sqlite.prepare "COMMIT", sqlite.prepare "BEGIN"

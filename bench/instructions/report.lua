@@ -10,7 +10,7 @@ report.LIMIT_PERCENT = 5
 ---@field beside_count? number that of the row's floor or plain call
 ---@field is_limited boolean
 
-local LINE = "%-28s %-7s %9s %9s %8s %7s  %s"
+local LINE = "%-30s %-7s %9s %9s %8s %7s  %s"
 
 local function change_percent(result) return (result.count / result.old_count - 1) * 100 end
 

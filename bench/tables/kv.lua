@@ -26,6 +26,7 @@ local ROWS = {
     name = "range of 100 keys", calls = 3000, limit = 1.5,
     code = "for _, v in db:range { after = key, limit = 100 } do keys.last = v end",
   },
+  { name = "put of a new key", calls = 20000, limit = 1, code = "assert(db:put(key .. i, value))" },
   {
     name = "incr", calls = 50000, limit = 0.9, code = "assert(db:incr(key, 1))",
     lmdb = "assert(db:put(key, tostring(db:get(key) + 1)))",

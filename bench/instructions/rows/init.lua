@@ -11,7 +11,7 @@
 
 ---@type bench.Row[]
 local rows = {}
-for _, subject in ipairs { "appends", "reads", "tables", "commands" } do
+for _, subject in ipairs { "appends", "reads", "tables", "views", "commands" } do
   for _, row in ipairs(require("instructions.rows." .. subject)) do rows[#rows + 1] = row end
 end
 return rows

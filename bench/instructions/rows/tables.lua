@@ -33,6 +33,30 @@ local function put(kv)
   return inputs.for_each_key(CALLS, function(key, value) return kv:put(key, value) end)
 end
 
+local function with_new_keys(method)
+  return function(kv)
+    local last = 0
+    return inputs.for_each_key(CALLS, function(_, value)
+      last = last + 1
+      return kv[method](kv, "user:" .. last * 7919 % 1000003, value)
+    end)
+  end
+end
+
+local function open_and_get(kv, store)
+  put(kv)()
+  return inputs.for_each_key(TRANSACTIONS, function(key) return store:kv "t":get(key) end)
+end
+
+local function tuple_prefix(kv)
+  for i = 1, CALLS do assert(kv:put({ "shop", i % 50, inputs.key(i) }, inputs.value(i))) end
+  return inputs.for_each_key(TRANSACTIONS, function(_, _, i)
+    local count = 0
+    for _ in kv:range { prefix = { "shop", i % 50 }, limit = 10 } do count = count + 1 end
+    return count == 10
+  end)
+end
+
 local function put_with_ttl(kv)
   return inputs.for_each_key(CALLS, function(key, value)
     return kv:put(key, value, { ttl = "30m" })
@@ -50,14 +74,23 @@ local function get_object(kv)
   return inputs.for_each_key(CALLS, function(key) return kv:get(key) end)
 end
 
-local function get_from_view(kv, store)
+local function build_view(kv, store)
   put_object(kv)()
   require("sediment.scheduler").blocking.host.log = function() end
   local views = { copy = { from = "t", map = function(row) return row end } }
   local job = assert(store:job { group = "g", format = "json", views = views })
   assert(job:wait() and job:close())
-  local copy = assert(store:view "copy")
+  return assert(store:view "copy")
+end
+
+local function get_from_view(kv, store)
+  local copy = build_view(kv, store)
   return inputs.for_each_key(CALLS, function(key) return copy:get(key) end)
+end
+
+local function open_view_and_get(kv, store)
+  build_view(kv, store)
+  return inputs.for_each_key(TRANSACTIONS, function(key) return store:view "copy":get(key) end)
 end
 
 local function incr(kv)
@@ -80,7 +113,8 @@ local function kv_row(name, beside, work_of, options)
   local function prepare()
     local store = inputs.open()
     inputs.compacted_topic(store, "t", options.partitions)
-    return work_of(assert(store:kv("t", { format = options.format })), store)
+    local formats = { format = options.format, key_format = options.key_format }
+    return work_of(assert(store:kv("t", formats)), store)
   end
   return { name = name, per = "call", beside = beside, prepare = prepare, since = options.since }
 end
@@ -101,7 +135,13 @@ return {
   kv_row("kv:get, empty", "kv:get", miss),
   kv_row("kv:get, JSON", "kv:get", get_object, JSON),
   kv_row("store:view, get", "kv:get, JSON", get_from_view, { format = "json", since = "1.0.0" }),
+  kv_row("store:kv and get", "kv:get", open_and_get),
+  kv_row("store:view and get", "store:view, get", open_view_and_get,
+    { format = "json", since = "1.0.0" }),
+  kv_row("kv:range, 10 tuples", "kv:get", tuple_prefix, { key_format = "tuple" }),
   kv_row("kv:put", "append", put),
+  kv_row("kv:put, new key", "kv:put", with_new_keys "put"),
+  kv_row("kv:add, new key", "kv:put, new key", with_new_keys "add"),
   kv_row("kv:put, 8 partitions", "kv:put", put, { partitions = 8 }),
   kv_row("kv:put, ttl", "kv:put", put_with_ttl),
   kv_row("kv:put, JSON", "kv:put", put_object, JSON),
