@@ -140,6 +140,7 @@ kills:  ## kill and stop processes that share a store (SECONDS=60 or KILLS=n, SE
 	@$(call kill_lua,queue,500)
 	@$(call kill_lua,reminders,300)
 	@$(call kill_lua,views,300)
+	@$(call kill_lua,view_builds,100)
 	@$(call kill_lua,checkpoints,100)
 	@! command -v musl-gcc > /dev/null || $(MAKE) $(PARALLEL) musl-kills
 	@$(O)/kills --seed $(SEED) $(addprefix --kills ,$(KILLS)) \

@@ -78,6 +78,7 @@ choose_suite() {                          # choose_suite GROUP/DIRECTORY/NAME
     asan/mirror/* | asan/queue/*) suite=repeats ;;
     # These reach csrc/lua/view. The other specs of views are about its callers.
     asan/view/failures_spec | asan/view/index_spec | asan/view/memo_spec | \
+        asan/view/build_spec | asan/view/fields_spec | \
         lua5.3/view/index_spec | lua5.3/view/memo_spec) suite=full ;;
     asan/view/*) return 1 ;;
     # Lua 5.3 differs little from 5.4, so it runs the whole API's contract and a few features.
@@ -278,6 +279,7 @@ killed bank 60 "$lua54" "$luajit"
 killed queue 30 "$luajit" "$lua54"
 killed reminders 40 "$lua54" "$luajit"
 killed views 30 "$luajit" "$lua54"
+killed view_builds 15 "$lua54" "$luajit"
 faults processes/table_steps '' table_steps '--every 11'
 faults sim/tiering '' tiering '--histories 4'
 faults sim/transactions '' transactions '--seed 4 --histories 3'
@@ -293,7 +295,7 @@ faults sim/owners '' owners '--histories 40'
 faults sim/tables asan tables '--histories 4'
 faults sim/tables_flips '' tables '--flips --every 7'
 for target in manifest table checkpoint batch codecs files config control partition store import \
-    serde text csv tuple memo policy; do
+    serde text csv tuple memo fields policy; do
     faults fuzz/$target asan replay-$target "spec/fuzz/corpus/$target spec/fuzz/findings/$target"
 done
 for lua in lua5.3 lua5.5; do specs $lua '' $(portable_specs); done

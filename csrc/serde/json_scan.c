@@ -3,6 +3,10 @@
 #include <stdint.h>
 #include <string.h>
 
+#ifdef __SSE2__
+#include <emmintrin.h>
+#endif
+
 #include "base/text.h"
 
 static const char ESCAPED[] = "\"\\/bfnrt", MEANT[] = "\"\\/\b\f\n\r\t";
@@ -18,10 +22,25 @@ static const char *fail(sdm_json_scanner *s, const char *at, const char *expecte
   return NULL;
 }
 
-static const char *skip_string(sdm_json_scanner *s, const char *p) {
-  for (;;) {
-    do p++;
-    while ((uint8_t)*p >= ' ' && *p != '"' && *p != '\\');
+/* Returns the first quote, backslash or control character. */
+static inline const char *skip_plain(const char *p, [[maybe_unused]] const char *end) {
+#ifdef __SSE2__
+  for (; end - p >= 16; p += 16) {
+    __m128i bytes = _mm_loadu_si128((const void *)p);
+    __m128i controls = _mm_cmpeq_epi8(_mm_min_epu8(bytes, _mm_set1_epi8(' ' - 1)), bytes);
+    __m128i quotes = _mm_cmpeq_epi8(bytes, _mm_set1_epi8('"'));
+    __m128i backslashes = _mm_cmpeq_epi8(bytes, _mm_set1_epi8('\\'));
+    int found = _mm_movemask_epi8(_mm_or_si128(controls, _mm_or_si128(quotes, backslashes)));
+    if (found != 0) return p + __builtin_ctz((unsigned)found);
+  }
+#endif
+  while ((uint8_t)*p >= ' ' && *p != '"' && *p != '\\') p++;
+  return p;
+}
+
+/* Skips the rest of a string, from where skip_plain has stopped. */
+[[gnu::noinline]] static const char *skip_escaped(sdm_json_scanner *s, const char *p) {
+  for (;; p = skip_plain(p + 1, s->end)) {
     if (*p == '"') return p + 1;
     if (*p != '\\') return fail(s, p, "a closing quote");
     if (*++p == '"') continue;
@@ -33,6 +52,11 @@ static const char *skip_string(sdm_json_scanner *s, const char *p) {
       if (hex_value(*++p) < 0) return fail(s, p, "an escape sequence");
     }
   }
+}
+
+static inline const char *skip_string(sdm_json_scanner *s, const char *p) {
+  p = skip_plain(p + 1, s->end);
+  return *p == '"' ? p + 1 : skip_escaped(s, p);
 }
 
 static const char *skip_number(const char *p) {
@@ -51,16 +75,23 @@ static bool is_word(char c) {
 }
 
 static const char *skip_word(sdm_json_scanner *s, const char *p) {
-  const char *after = p;
-  while (is_word(*after)) after++;
+  const char *after = skip_number(p);
+  if (after && !is_word(*after)) return after;
+  for (after = p; is_word(*after);) after++;
   bool is_literal = (after - p == 4 && (memcmp(p, "null", 4) == 0 || memcmp(p, "true", 4) == 0)) ||
                     (after - p == 5 && memcmp(p, "false", 5) == 0);
-  if (is_literal || skip_number(p) == after) return after;
+  if (is_literal) return after;
   return fail(s, after == s->end ? after : p, "a value");
 }
 
-static const char *skip_value(sdm_json_scanner *s, const char *p, int depth) {
-  if (*p != '{' && *p != '[') return *p == '"' ? skip_string(s, p) : skip_word(s, p);
+static const char *skip_container(sdm_json_scanner *s, const char *p, int depth);
+
+static inline const char *skip_value(sdm_json_scanner *s, const char *p, int depth) {
+  if (*p == '"') return skip_string(s, p);
+  return *p == '{' || *p == '[' ? skip_container(s, p, depth) : skip_word(s, p);
+}
+
+static const char *skip_container(sdm_json_scanner *s, const char *p, int depth) {
   if (depth == SDM_JSON_DEPTH_MAX) return fail(s, p, SDM_JSON_DEPTH_RULE);
   char closing = *p == '{' ? '}' : ']';
   p = sdm_json_skip_space(p + 1);

@@ -40,7 +40,7 @@ static inline const char *sdm_skip_digits(const char *p) {
 }
 
 static inline bool sdm_json_is_space(char c) {
-  return c == ' ' || c == '\n' || c == '\t' || c == '\r';
+  return (unsigned char)c <= ' ' && (c == ' ' || c == '\n' || c == '\t' || c == '\r');
 }
 
 static inline const char *sdm_json_skip_space(const char *p) {

@@ -59,3 +59,8 @@ printf '{"a": [1, "b' > $policy/truncated
 printf '%01100d' 0 | tr 0 '[' > $policy/deep
 printf '["large", 1]' > $policy/large
 : > $policy/empty
+# Rows for a view whose fields are "a", "" and 'é"'.
+mkdir -p spec/fuzz/corpus/fields
+printf '{"x": {"a": [1, null, "a long string, with an \\" escape"]}, "a": 1.50, "": true, "a": {}}' > spec/fuzz/corpus/fields/nested
+printf '{"\\u00e9\\"":"\\ud83d\\ude00","\\u0061":12345678901234567890,"x":"\\\\ud83d"} ' > spec/fuzz/corpus/fields/escapes
+printf '{"a":-1e5,"x":"\\ud83d"}' > spec/fuzz/corpus/fields/surrogate

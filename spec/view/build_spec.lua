@@ -25,21 +25,62 @@ describe("a first build", function()
     fixture.cleanup()
   end)
 
-  it("leaves no work to the view's readers after any commit", function()
-    local other, counts = assert(sediment.open(fixture.path, { readonly = true })), {}
-    local writable = assert(store:kv "v")
+  it("writes only the view's log, and builds its file before it can be read", function()
+    local other, unbuilt = assert(sediment.open(fixture.path, { readonly = true })), 0
+    local readers, map
     function Output.transact(...)
       transact(...)
-      local reader, count = assert(other:kv "v"), writable.map:count()
-      assert(writable.map:is_ordered())
-      assert.same({ "shared", store:topic "v":latest() }, { reader:stats().origin, count })
-      counts[#counts + 1] = count % ROWS > 0 or nil
-      if count < ROWS then fixture.raises("has not been built", reader.count, reader) end
-      reader:close()
+      readers = readers or { assert(store:view "v"), assert(other:view "v") }
+      map = map or assert(core.map_open(store:topic "v"))
+      for _, reader in ipairs(readers) do
+        fixture.raises("has not been built", reader.count, reader)
+      end
+      local is_outdated = store:topic "v":latest() > 0 and not core.map_is_current(map)
+      if is_outdated and map:count() == 0 then unbuilt = unbuilt + 1 end
     end
-    fixture.build({ v = { from = "rows", index = by_parity } }, 1)
-    assert(#counts > 3 and other:close())
-    assert.is_nil(store:kv "v.memo":stats().note)
+    local job = assert(store:job(fixture.script({ v = { from = "rows", index = by_parity } }, 1)))
+    while not fixture.store:topic "v.memo" or core.view_status(store:topic "v") ~= "ready" do
+      assert(job:run(0))
+    end
+    Output.transact = transact
+    assert(job:close() and unbuilt > 3, unbuilt)
+    assert.same({ ROWS, true }, { map:count(), map:is_ordered() })
+    for _, reader in ipairs(readers) do assert.equal(ROWS, reader:count()) end
+    assert.equal("shared", readers[2]:stats().origin)
+    assert.is_nil(store:kv "v":stats().note or store:kv "v.memo":stats().note)
+    map:close()
+    assert(other:close())
+  end)
+
+  it("asks for the free space, and writes memos, in proportion to its views", function()
+    local disk_room, calls = core.disk_room, 0
+    finally(function() core.disk_room = disk_room end)
+    function core.disk_room(...)
+      calls = calls + 1
+      return disk_room(...)
+    end
+    fixture.put("few", { a = 1 })
+    local function cost(count)
+      local views, group = {}, "g" .. count
+      for i = 1, count do views[group .. "-" .. i] = { from = "few", map = tostring } end
+      calls = 0
+      assert(fixture.drain(fixture.script(views, 1, group)))
+      local records = 0
+      for name in pairs(views) do records = records + store:topic(name .. ".memo"):latest() end
+      return calls, records
+    end
+    local few_calls, few_records = cost(4)
+    local more_calls, more_records = cost(16)
+    assert(more_calls <= 5 * few_calls and more_records <= 5 * few_records)
+  end)
+
+  it("visits rows with deadlines and large numbers among the others", function()
+    local tbl = assert(store:kv "rows")
+    for i = 1, ROWS, 7 do assert(tbl:put(("k%04d"):format(i), tostring(i), { ttl = "1h" })) end
+    assert(tbl:put("k0500", "12345678901234567890"))
+    fixture.build({ v = { from = "rows", sum = function(_, view) view:emit("all", 1) end } }, 1)
+    assert.equal(ROWS, fixture.rows("v").all.sum)
+    assert.matches(ROWS .. " rows read", fixture.take_log())
   end)
 
   it("keeps the memo's table current once a reader has built it", function()

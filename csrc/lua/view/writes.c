@@ -3,7 +3,6 @@
 #include "base/mem.h"
 #include "base/xxh.h"
 #include "lua/transaction/transaction.h"
-#include "table/cursor.h"
 
 const char SDML_WRITES[] = "sediment.view.writes";
 _Atomic unsigned sdml_shortages;
@@ -100,11 +99,10 @@ size_t sdml_writes_size(const sdml_writes *w) {
   return w->changes.bytes.size + (size_t)w->changes.count * FRAMING;
 }
 
-bool sdml_writes_get(const sdml_writes *w, sdml_map *m, sdml_bytes key, sdml_bytes *out) {
+bool sdml_writes_get(const sdml_writes *w, sdm_table_file *f, sdml_bytes key, sdml_bytes *out) {
   const sdml_item *own = w ? sdml_items_find(&w->changes, key) : NULL;
   *out = own ? sdml_item_value(&w->changes, own) : (sdml_bytes){0};
   if (own) return true;
-  sdm_table_file *f = sdml_map_readable(m, true);
   sdm_table_entry e;
   int rc = f ? sdm_table_find(f, key.data, key.size, &e) : SDM_NOT_FOUND;
   if (rc == 1) *out = (sdml_bytes){(const char *)e.value, (size_t)e.value_size};
@@ -124,53 +122,13 @@ static void push(lua_State *L, sdml_bytes b) {
 static int view_read(lua_State *L) {
   sdml_bytes key = sdml_check_bytes(L, 3), text;
   sdml_map *m = sdml_object_at(L, 2, SDML_MAP);
-  if (!sdml_writes_get(sdml_object_at(L, 1, SDML_WRITES), m, key, &text)) return sdml_false(L);
+  const sdml_writes *w = sdml_object_at(L, 1, SDML_WRITES);
+  if (!sdml_writes_get(w, sdml_map_readable(m, true), key, &text)) return sdml_false(L);
   bool pins = m && m->table && m->table->view;
   sdm_table_file *outer = pins ? sdml_map_pin(m, m->table->view) : NULL;
   push(L, text);
   if (pins) sdml_map_unpin(m, outer);
   return 1;
-}
-
-/* core.view_scan(source, prefix, the key to start after or nil, list, other source or nil)
-**   -> the list's length, the last key unless the range has ended | false as above
-** It lists the rest of some keys, each with its value, or with false if that has a deadline. It
-** omits those whose rest is a lasting key of the other source. */
-static int view_scan(lua_State *L) {
-  enum { KEYS = 100, BYTES = 64 << 10, LIST = 4 };
-  bool is_first_page = lua_isnil(L, 3);
-  sdml_bytes prefix = sdml_check_bytes(L, 2), start = sdml_check_bytes(L, is_first_page ? 2 : 3);
-  sdml_map *m = sdml_object_at(L, 1, SDML_MAP), *other = sdml_object_at(L, 5, SDML_MAP);
-  luaL_checktype(L, LIST, LUA_TTABLE);
-  sdm_table_file *known = sdml_map_readable(other, true), *f = sdml_map_readable(m, true);
-  if (!f) return sdml_false(L);
-  sdm_table_seek seek = {{(const uint8_t *)start.data, start.size}, .wanted = 0};
-  seek.flags = is_first_page ? SDM_SEEK_INCLUSIVE : 0;
-  sdm_table_cursor cursor = {0};
-  sdm_table_entry e, found;
-  sdm_table_file *outer = sdml_map_pin(m, f);
-  int rc = 0, length = 0;
-  for (size_t n = 0, bytes = 0; n < KEYS && bytes < BYTES; n++, bytes += e.size) {
-    if ((rc = sdm_table_cursor_next(f, &cursor, &seek, &e)) != 1) break;
-    seek = (sdm_table_seek){sdm_table_key_of(&e), .wanted = 0};
-    rc = seek.start.size >= prefix.size && memcmp(e.key, prefix.data, prefix.size) == 0;
-    if (rc == 0) break;
-    sdml_bytes rest = {(const char *)e.key + prefix.size, seek.start.size - prefix.size};
-    if (e.value_size < 0) continue;
-    if (known && sdm_table_find(known, rest.data, rest.size, &found) == 1 && !found.deadline) {
-      continue;
-    }
-    push(L, rest);
-    lua_rawseti(L, LIST, ++length);
-    if (e.deadline) lua_pushboolean(L, false);
-    if (!e.deadline) sdml_push_bytes(L, e.value, e.value_size);
-    lua_rawseti(L, LIST, ++length);
-    if (known) known = sdml_map_readable(other, true); /* A finalizer may have run. */
-  }
-  sdml_pushint(L, length);
-  sdml_push_bytes(L, seek.start.bytes, rc == 1 ? (int64_t)seek.start.size : -1);
-  sdml_map_unpin(m, outer);
-  return rc < 0 ? sdml_false(L) : 2;
 }
 
 /* writes:set(key, text or nil [, the size of its range's prefix]) -> the bytes that it has added */
@@ -253,6 +211,8 @@ static int visit(lua_State *L, bool sends) {
   uint32_t done = (uint32_t)lua_tointeger(L, 2), end = done + SLICE;
   sdml_map *m = sdml_object_at(L, 3, SDML_MAP);
   const sdml_transaction *tx = sdml_object_at(L, 4, SDML_TRANSACTION);
+  if (done >= t->count) return 0; /* A check of the file can be a system call. */
+  sdm_table_file *f = sends ? NULL : sdml_map_readable(m, true);
   while (done < end) {
     if (done >= t->count) return 0;
     sdml_item *i = &t->list[done++];
@@ -261,7 +221,7 @@ static int visit(lua_State *L, bool sends) {
     if (sends && sdml_ffi_transaction_put(tx, m, false, key.data, key.size, text.data, text.size)) {
       continue;
     }
-    if (!sends && sdml_writes_get(NULL, m, key, &old)) {
+    if (!sends && sdml_writes_get(NULL, f, key, &old)) {
       compare(t, i, old);
       continue;
     }
@@ -290,8 +250,7 @@ static int view_writes(lua_State *L) {
 }
 
 void sdml_add_writes(lua_State *L) {
-  static const luaL_Reg functions[] = {
-      {"view_writes", view_writes}, {"view_read", view_read}, {"view_scan", view_scan}, {0}};
+  static const luaL_Reg functions[] = {{"view_writes", view_writes}, {"view_read", view_read}, {0}};
   static const luaL_Reg meta[] = {{"__gc", writes_clear}, {0}};
   static const luaL_Reg methods[] = {{"set", writes_set},
                                      {"suffixes", writes_suffixes},

@@ -84,8 +84,9 @@ void sdml_writes_set(lua_State *L, sdml_writes *w, sdml_bytes key, size_t prefix
                      sdml_bytes text);
 size_t sdml_writes_size(const sdml_writes *w); /* at least that in a commit */
 
-/* Reads through `w`, which may be NULL. Returns false to leave that to the table's general path. */
-bool sdml_writes_get(const sdml_writes *w, sdml_map *m, sdml_bytes key, sdml_bytes *out);
+/* Reads through `w`, and then from `f`. Both may be NULL. Returns false to leave that to the
+** table's general path. */
+bool sdml_writes_get(const sdml_writes *w, sdm_table_file *f, sdml_bytes key, sdml_bytes *out);
 
 void sdml_add_writes(lua_State *L);
 

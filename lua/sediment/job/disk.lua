@@ -39,12 +39,11 @@ end
 function disk.after_commit(output)
   local outbox = output.outbox
   if not outbox.is_local then return end
+  local tables = {}
   for _, target in pairs(outbox.targets) do
-    local tbl = target.updated
-    if tbl and not (tbl.closed or tbl.life.closed) then
-      space.limit(outbox.store, tbl, math.huge)
-    end
+    if target.updated then table.insert(tables, target.updated) end
   end
+  space.limit_all(outbox.store, tables)
   disk.limit_commit(output)
 end
 

@@ -43,15 +43,9 @@ function space.shrink(tbl)
   own.left = not is_shrunk and tonumber(closed) and closed + active or nil
 end
 
---- Shrinks a table's topic if it has grown by `most` bytes, or by much of the free space. A thread
---- does that where it can, and the caller waits only if the topic grows by as much again.
----@param store any
----@param tbl table
----@param most number
-function space.limit(store, tbl, most)
+local function limit_table(tbl, most, room, is_full, has_background)
   local clean, closed, active = core.measure_topic(tbl.topic)
   if not clean then return end
-  local room, is_full, has_background = core.disk_room(store)
   local own = progress[tbl] or {}
   local limit = math.max(clean / 2, math.min(most, room / ROOM_PARTS))
   local grown = closed + active - 2 * (own.left or 0)
@@ -59,6 +53,24 @@ function space.limit(store, tbl, most)
   if grown >= (has_thread and 2 * limit or limit) then return space.shrink(tbl) end
   if not has_thread or active < limit or own.task and own.task:poll() == false then return end
   progress[tbl], own.task = own, core.begin_shrink(tbl.topic, tbl.is_queue)
+end
+
+--- Shrinks a table's topic if it has grown by `most` bytes, or by much of the free space. A thread
+--- does that where it can, and the caller waits only if the topic grows by as much again.
+---@param store any
+---@param tbl table
+---@param most number
+function space.limit(store, tbl, most) limit_table(tbl, most, core.disk_room(store)) end
+
+--- The same for those of the tables that are open, by the free space alone. It asks for that once.
+---@param store any
+---@param tables table[]
+function space.limit_all(store, tables)
+  if not tables[1] or core.life(store).closed then return end
+  local room, is_full, has_background = core.disk_room(store)
+  for _, tbl in ipairs(tables) do
+    if not is_closed(tbl) then limit_table(tbl, math.huge, room, is_full, has_background) end
+  end
 end
 
 --- How many bytes one commit should write at most.

@@ -35,10 +35,12 @@ return { group = "views$group", views = {
 
 -- Only a step with `decimals` has these forms and a module, so that plain scripts are covered too.
 local NEW_FORMS = [[
-  view_sizes = { from = "view_joined", index = function(s, view) view:emit("all", #s, #s) end },
-  view_exact = { from = "view_joined", with = { "view_sizes" }, decimals = %d,
-    sum = function(s, view)
-      view:emit("all", { gap = ((view:last("view_sizes", "all") or 0) - #s) / 4 })
+  view_sizes = { from = "view_joined", index = function(s, view)
+    view:emit("all", #s, { size = #s, text = s })
+  end },
+  view_exact = { from = "view_sizes", with = { "view_sizes" }, fields = { "size" }, decimals = %d,
+    sum = function(row, view)
+      view:emit("all", { gap = ((view:last("view_sizes", "all") or row).size - row.size) / 4 })
     end },]]
 
 -- ---- in a worker ----

@@ -16,7 +16,7 @@ local WITH = { "customers", "orders" }
 
 -- `+ 0` fails on a missing member, and turns text into a number.
 local FUNCTIONS = {
-  A = { map = function(order)
+  A = { fields = { "cents", "customer", "tags" }, map = function(order)
     if order.cents + 0 > 0 then return { customer = order.customer, tags = order.tags, n = 1 } end
   end },
   B = { with = WITH, map = function(order, view)
@@ -32,7 +32,7 @@ local FUNCTIONS = {
   D = { index = function(order, view)
     for _, tag in ipairs(order.tags) do view:emit(tag, view.key) end
   end },
-  E = { index = function(order, view)
+  E = { fields = { "cents", "customer" }, index = function(order, view)
     view:emit(order.cents / 4, order.customer, { cents = order.cents })
   end },
   F = { with = WITH, index = function(order, view)
@@ -44,7 +44,7 @@ local FUNCTIONS = {
   H = { sum = function(order, view)
     for _, tag in ipairs(order.tags) do view:emit(tag, order.customer, order.cents * 2) end
   end },
-  I = { with = WITH, sum = function(order, view)
+  I = { with = WITH, fields = { "customer", "cents" }, sum = function(order, view)
     local customer = view:get("customers", order.customer)
     local amount = customer and customer.limit + order.cents or 0
     view:emit(customer and customer.region or "unknown", amount)

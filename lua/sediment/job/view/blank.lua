@@ -2,20 +2,20 @@
 --
 -- In a first build, each view starts out *blank*: it is empty, and so is its memo. The phase `rows`
 -- then visits each row exactly once, so no row has old results, and the job never reads the memo.
--- Commits therefore append to the memo's log without updating its file, and one sort builds that
--- file at the end. The ledger keeps the totals of all groups in memory meanwhile.
+-- Nobody can read the view yet either. Commits therefore append to both logs without updating their
+-- files, and one sort builds each file at the end. The ledger keeps the totals of all groups in
+-- memory meanwhile.
 --
 -- A change would have to read the memo, so new records wait while a blank view is being filled.
 -- Blankness is never saved. The next run continues an interrupted build as an ordinary rebuild.
 local budget = require "sediment.job.view.budget"
-local core = require "sediment.core"
 local ends = require "sediment.job.input.ends"
-local memo_files = require "sediment.job.view.memo_files"
+local table_files = require "sediment.job.view.table_files"
 
 local blank = {}
 
 --- Whether a blank view is *being filled*. That lasts from the start of its phase `rows` until the
---- sort of its memo, which follows that phase, has ended.
+--- sort of its files, which follows that phase, has ended.
 ---@param view sediment.view
 ---@return boolean
 function blank.is_filling(view)
@@ -30,8 +30,7 @@ end
 ---@param view sediment.view
 function blank.finish(view)
   view.is_blank = false
-  view.memo.is_log_only = false -- Commits update the memo's file again.
-  view.out.kv.map:expect(0) -- This ends the reservation that reserve_keys, below, has made.
+  view.memo.is_log_only, view.out.is_log_only = false, false -- Commits update the files again.
 end
 
 -- ---- records ----
@@ -59,22 +58,6 @@ end
 
 -- ---- commits ----
 
--- Unlike the memo's file, that of the view is updated by each commit. This estimates the view's
--- final number of keys and reserves room for them, so that the file is not rewritten as it grows.
-local function reserve_keys(view)
-  -- The estimate assumes that the remaining rows add keys at the same rate as the visited ones. A
-  -- few rows are a poor sample, so the factor is limited.
-  local GROWTH_MAX = 64
-  local growth = math.min(view.from.kv:count() / view.rows_done, GROWTH_MAX)
-
-  -- At most one key is reserved per this much free space, so that the file cannot fill the disk.
-  local DISK_BYTES_PER_KEY = 1000
-  local affordable_keys = core.disk_room(view.job.run.options.store) / DISK_BYTES_PER_KEY
-
-  local expected_keys = (view.out.kv:count() + view.out.write_count) * growth
-  view.out.kv.map:expect(math.floor(math.min(expected_keys, affordable_keys)))
-end
-
 -- A view stops being blank once the totals in its ledger take more memory than this.
 local TOTALS_BYTES_MAX = 16 * 1024 * 1024 -- about 130,000 groups
 
@@ -84,9 +67,10 @@ function blank.complete_writes(view)
   -- This writes the changed totals to the memo, and returns the memory that all of them take.
   local totals_bytes = view.ledger:save_groups()
   view.has_large_totals = totals_bytes > TOTALS_BYTES_MAX
-  view.out:count_writes() -- This sets `write_count`, which reserve_keys uses.
-  if blank.is_filling(view) then view.memo:stop_updating_file() end
-  if view.rows_done > 0 then reserve_keys(view) end
+  view.out:count_writes()
+  if not blank.is_filling(view) then return end
+  view.memo:stop_updating_file()
+  view.out:stop_updating_file()
 end
 
 -- ---- the end ----
@@ -96,18 +80,24 @@ end
 ---@param view sediment.view
 ---@param phase string
 ---@return boolean
-function blank.needs_memo_file(view, phase)
+function blank.needs_files(view, phase)
   return view.is_blank and (phase ~= "rows" or view.has_large_totals)
 end
 
 local SORT_STEPS_PER_SLICE = 30
 
---- Takes a slice of the sort that builds the memo's file. At its end the view is no longer blank.
+local function take_step(view)
+  local goals = view.file_goals
+  if table_files.build_step(view.memo.kv.map, goals.memo) == "more" then return "more" end
+  return table_files.build_step(view.out.kv.map, goals.out)
+end
+
+--- Takes a slice of the sorts that build the two files. At their end the view is no longer blank.
 ---@param view sediment.view
-function blank.sort_memo(view)
-  view.memo_sort = view.memo_sort or {}
+function blank.build_files(view)
+  view.file_goals = view.file_goals or { memo = {}, out = {} }
   for _ = 1, SORT_STEPS_PER_SLICE do
-    if memo_files.build_step(view.memo.kv.map, view.memo_sort) == "done" then
+    if take_step(view) == "done" then
       blank.finish(view)
       -- The job first reads the records that have waited. Otherwise the view could become ready
       -- with outdated rows.

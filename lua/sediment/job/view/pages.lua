@@ -19,6 +19,8 @@ local SLICE_PAGES = 10
 ---@field after? string the suffix after which a slice begins
 ---@field except? table a second kv, whose keys the caller does not need. A page may omit them to
 --- save time, but may also have them, so the caller must still check each suffix
+---@field ledger? any that of an index, whose memo is `except`. A page may then omit the entries that
+--- some row has
 
 -- Fills a page with keys only. It replaces core.view_scan for a table that has no current file.
 local function read_keys(range, after_key, page)
@@ -40,44 +42,31 @@ end
 ---@return string? last_key nil at the end of the range
 function pages.read(range, after_key, page)
   local except = range.except and range.except.source
-  local length, last_key = core.view_scan(range.kv.source, range.prefix, after_key, page, except)
+  local length, last_key =
+    core.view_scan(range.kv.source, range.prefix, after_key, page, except, range.ledger)
   if length then return length, last_key end
   return read_keys(range, after_key, page) -- The table has no current file, which C requires.
 end
 
---- Visits the next slice of a range. The callback `visit` handles the key at index `first`, and
---- maybe some later keys. It must return the index of the last key that it has handled.
----@param job sediment.view.job
+--- Visits the next slice of a range, and calls `visit` once for each suffix.
+---@param view sediment.view
 ---@param range sediment.view.range
----@param visit fun(page: any[], first: integer, length: integer): integer
+---@param visit fun(view: sediment.view, suffix: string)
 ---@return string? after the suffix to continue after, or nil at the end of the range
-function pages.visit_slice(job, range, visit)
+function pages.visit_keys(view, range, visit)
   local page = {}
   local last_key = range.after and range.prefix .. range.after
   for _ = 1, SLICE_PAGES do
     local length
     length, last_key = pages.read(range, last_key, page)
-    local index = 1
-    while index < length do
-      local last_handled = visit(page, index, length)
-      if budget.must_pause(job) then return page[last_handled] end
-      index = last_handled + 2
+    for index = 1, length, 2 do
+      local suffix = page[index] --[[@as string]]
+      visit(view, suffix)
+      if budget.must_pause(view.job) then return suffix end
     end
     if not last_key then return nil end
   end
   return last_key:sub(#range.prefix + 1)
-end
-
---- Visits the next slice of a range like `visit_slice`, but calls `visit` once for each suffix.
----@param view sediment.view
----@param range sediment.view.range
----@param visit fun(view: sediment.view, suffix: string)
----@return string? after
-function pages.visit_keys(view, range, visit)
-  return pages.visit_slice(view.job, range, function(page, index)
-    visit(view, page[index])
-    return index
-  end)
 end
 
 return pages
