@@ -92,6 +92,22 @@ static uint8_t *put_json(sdml_line_format *f, uint8_t *out, int32_t p, const sdm
   return PUT(out, "}\n");
 }
 
+uint8_t *sdml_put_entry(uint8_t *out, bool is_json, const sdm_record *r, int64_t deadline) {
+  if (!is_json) {
+    out = put_text(out, r->key, r->key_size);
+    return PUT(put_text(PUT(out, "\t"), r->value, r->value_size), "\n");
+  }
+  out = PUT(out, "{");
+  if (deadline != 0) { /* Without the header, `produce` would keep the key forever. */
+    out = PUT(out, "\"headers\":[{\"name\":\"sediment.expires\",\"value\":\"");
+    out = PUT(sdm_put_decimal(out, deadline), "\"}],");
+  }
+  out = put_member(PUT(out, "\"key"), r->key, r->key_size);
+  out = sdm_put_decimal(PUT(out, ",\"offset\":"), r->offset);
+  out = sdm_put_decimal(PUT(out, ",\"timestamp\":"), r->timestamp);
+  return PUT(put_member(PUT(out, ",\"value"), r->value, r->value_size), "}\n");
+}
+
 static uint8_t *put_token(sdml_line_format *f, uint8_t *out, int32_t p, const sdm_record *r,
                           char token) {
   uint8_t size[4];

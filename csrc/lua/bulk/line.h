@@ -1,4 +1,4 @@
-/* The output formats of `sediment cat`. */
+/* The output formats of `sediment cat` and `sediment dump`. */
 #ifndef SDM_LUA_BULK_LINE_H
 #define SDM_LUA_BULK_LINE_H
 
@@ -18,5 +18,9 @@ typedef struct sdml_line_format {
 } sdml_line_format;
 
 int sdml_line_append(sdml_line_format *f, int32_t partition, const sdm_record *r, sdm_buf *out);
+
+/* A line of `dump`. It needs the room of escape.h for the key and the value, and the overhead. */
+enum { SDML_ENTRY_OVERHEAD = 256 };
+uint8_t *sdml_put_entry(uint8_t *out, bool is_json, const sdm_record *r, int64_t deadline);
 
 #endif
