@@ -16,6 +16,7 @@ static const struct {
     {"dict_incr", (any_function *)sdml_ffi_dict_incr},
     {"dict_set", (any_function *)sdml_ffi_dict_set},
     {"digest", (any_function *)sdml_ffi_digest},
+    {"map_add", (any_function *)sdml_ffi_map_add},
     {"map_get", (any_function *)sdml_ffi_map_get},
     {"map_get_current", (any_function *)sdml_ffi_map_get_current},
     {"map_incr", (any_function *)sdml_ffi_map_incr},

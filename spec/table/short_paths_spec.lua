@@ -53,8 +53,11 @@ for _, clock in ipairs { false, function() return 1800000000000 end } do
     it("returns, raises and logs the same for any arguments", function()
       local random = Random.new(67)
       for _ = 1, 6000 do
-        local method = random:pick { "get", "put", "put", "incr", "incr" }
+        local method = random:pick { "get", "put", "put", "incr", "incr", "add", "add" }
         local key, value, options = pick(random, KEYS), pick(random, VALUES), pick(random, OPTIONS)
+        if method == "add" and random:int(1, 2) == 1 then
+          same(function(s) return s.kv:delete(key) end)
+        end
         if random:int(1, 40) == 1 then same(function(s) return s.topic:append("7", nil) end) end
         same(function(s) return (shown(s.kv[method](s.kv, key, value, options))) end)
         same(function(s) return s.kv:ttl(key) == math.huge end)
@@ -66,7 +69,7 @@ for _, clock in ipairs { false, function() return 1800000000000 end } do
     it("does the same with JSON values", function()
       assert(short.store:close() and general.store:close())
       short = open { format = "json" }
-      local disabled = stub(short_paths, "enable")
+      local disabled = stub(short_paths, "choose")
       general = open { format = "json" }
       disabled:revert()
       local random = Random.new(78)
@@ -77,7 +80,9 @@ for _, clock in ipairs { false, function() return 1800000000000 end } do
           local found = s.kv:get(key)
           return type(found) == "table" and "a table" or found
         end)
-        same(function(s) return (shown(s.kv:put(key, value, options))) end)
+        local method = random:pick { "put", "add", "delete" }
+        if method == "delete" then value = nil end
+        same(function(s) return (shown(s.kv[method](s.kv, key, value, options))) end)
         same(function(s) return s.kv:ttl(key) == math.huge end)
       end
       same(function(s) return support.words(s.topic:records()) end)
@@ -85,15 +90,53 @@ for _, clock in ipairs { false, function() return 1800000000000 end } do
     end)
 
     it("rejects another receiver, and use after close", function()
-      for _, method in ipairs { "get", "put", "incr" } do
+      for _, method in ipairs { "get", "put", "add", "incr" } do
         assert.matches("':'", support.raised(short.kv[method], "k", 1))
       end
       for i = 1, 9 do assert(short.kv:put(i, "1")) end
       local step = short.kv:range()
       assert.same({ "1", "2" }, { (step()), (step()) })
       assert(short.store:close())
-      for _, f in ipairs { step, short.kv.get, short.kv.put, short.kv.incr } do
+      for _, f in ipairs { step, short.kv.get, short.kv.put, short.kv.add, short.kv.incr } do
         assert.matches("use after close", support.raised(f, short.kv, "1", 1))
+      end
+    end)
+
+    it("adds a key once in several partitions, and accepts that offset as a condition", function()
+      for _, s in ipairs { short, general } do assert(s.topic:alter { partitions = 3 }) end
+      local random = Random.new(125)
+      for _ = 1, 1500 do
+        local key, p, choice = "k" .. random:int(1, 30), random:int(0, 2), random:int(1, 4)
+        same(function(s)
+          if choice == 1 then return s.kv:delete(key) ~= nil end
+          if choice == 2 then return s.topic:append(key, nil, { partition = p, timestamp = 1 }) end
+          local offset, where, code = s.kv:add(key, "v")
+          if not offset or choice == 3 then return offset, where, code, s.kv:get(key) end
+          return offset, where, s.kv:delete(key, { if_offset = offset })
+        end)
+      end
+    end)
+
+    it("skips the keys of a range that `decode` drops, and continues after its error", function()
+      local function decode(value)
+        if value == "bad" then error("bad value", 0) end
+        if value == "later" then coroutine.yield "yielded" end
+        return value ~= "hidden" and value or nil
+      end
+      for _, s in ipairs { short, general } do
+        for i, value in ipairs { "hidden", "a", "bad", "later", "hidden", "hidden", "b", "c" } do
+          assert(s.kv:put(i, value))
+        end
+        s.kv = assert(s.store:kv("t", { decode = decode }))
+        s.kv.direct = s == short and s.kv.direct
+        local step, seen = s.kv:range { limit = 3 }, {}
+        local resume = coroutine.wrap(function()
+          for i = 1, 6 do seen[i] = shown(pcall(step)) end
+        end)
+        assert.equal("yielded", resume())
+        resume()
+        assert.same({ "true 2 a", "false bad value", "true 4 later", "true 7 b", "true nil nil",
+          "true nil nil" }, seen)
       end
     end)
 

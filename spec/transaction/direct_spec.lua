@@ -9,9 +9,12 @@ local VALUES = {
   "text", "", "12", "-0", "007", "1.5", "999999999999999", "9007199254740991", ("x"):rep(9000),
   0, -1 / math.huge, 3, 3.0, -40, 0.5, 1e15, 2 ^ 70, 0 / 0, false, true, { 1 },
 }
-local STEPS = { 1, -3, 2.0, 0, 0.25, 1e15, "1" }
+local STEPS = { 1, -3, 2.0, 0, 0.25, 1e15, "1", 0 / 0 }
 local PUT_OPTIONS = { { ttl = "1d" }, { headers = { h = "v" } }, { keep_ttl = true } }
-local INCR_OPTIONS = { { init = 0 }, { init = 5 }, { init = 0.5 }, { init = 0, ttl = "1d" } }
+local INCR_OPTIONS = {
+  { init = 0 }, { init = 5 }, { init = 0.5 }, { init = 0, ttl = "1d" }, { init = 0, ttl = false },
+  { init = "0" }, { init = math.huge }, { init = false }, { sync = true }, "1d",
+}
 
 local function shared(store, name, partitions, options)
   assert(store:topic(name, { cleanup_policy = "compact", partitions = partitions }))

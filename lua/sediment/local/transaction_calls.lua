@@ -5,17 +5,22 @@ local core = require "sediment.core"
 
 local add, methods = core.transaction_add, core.transaction_methods
 
---- `start`, `get`, `put` and `incr` return false to decline (csrc/lua/transaction/direct.c).
+--- `start`, `get`, `put`, `incr_init` and `incr` return false to decline
+--- (csrc/lua/transaction/direct.c).
 ---@type table<string, function>
 local calls = {
   add = function(buffer, topic, key, value, p) return add(topic, key, value, nil, buffer, p) end,
   apply = methods.apply, clear = methods.clear, commit = methods.commit, owns = methods.owns,
   read = methods.read, start = core.transaction_start, get = core.transaction_get,
   put = core.transaction_put, incr = core.transaction_incr, guard = methods.guard,
+  incr_init = core.transaction_incr_init,
 }
 calls.add_integer = calls.add
 if not compiled.ffi then return calls end
 
+local usual_options = require("sediment.table.shared.direct_calls").usual_options
+
+local NO_INIT = 0 / 0
 local DECLINED, FLUSH_DUE, ANY_PARTITION, DONE = 1000, 100, -1, 0
 local ABSENT, NO_SUM, VALUE_BYTES = -1, -0.5, 8192
 local Topic = core.topic_metatable
@@ -38,6 +43,8 @@ local ffi_incr = bind("incr", "double", ", void *, bool, const char *, size_t, d
 
 local Bytes, string_at, type = compiled.ffi.typeof "char[?]", compiled.ffi.string, type
 local spare -- It is taken while in use, because a finalizer may run a transaction too.
+
+local function is_finite(n) return type(n) == "number" and math.abs(n) < math.huge end
 
 ---@type table<string, function>
 local fast = {}
@@ -102,6 +109,13 @@ function fast.put(buffer, map, kv, key, value)
   if kind == "number" then return ffi_put_number(buffer, map, kv ~= false, key, #key, value) > 0 end
   if kind ~= "string" and kind ~= "nil" then return false end
   return ffi_put(buffer, map, kv ~= false, key, #key, value, value and #value or 0) > 0
+end
+
+function fast.incr_init(step, options)
+  local ttl_ms, init = usual_options(options)
+  if ttl_ms ~= 0 or not is_finite(step) then return false end
+  if init == nil then return NO_INIT end
+  return is_finite(init) and init
 end
 
 function fast.incr(buffer, map, kv, key, step, init)

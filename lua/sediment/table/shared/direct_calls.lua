@@ -1,18 +1,17 @@
--- The C calls of the short paths of put and incr (csrc/lua/table/direct.c). They take unchecked
--- arguments. LuaJIT passes the most common ones through its FFI, which does not end a trace.
+-- The C calls of the short paths of put, add and incr (csrc/lua/table/direct.c). They take
+-- unchecked arguments. LuaJIT passes the most common ones through its FFI, which ends no trace.
 local compiled = require "sediment.topic.compiled"
 local core = require "sediment.core"
 
 local ffi, failure = compiled.ffi, core.failure
-local table_incr, table_put = core.table_incr, core.table_put
-if not ffi then return { put = table_put, incr = table_incr } end
+local table_incr = core.table_incr
+if not ffi then return { put = core.table_put, add = core.table_add, incr = table_incr } end
 
 local access = require "sediment.table.rules.access"
 
 local calls = {}
 
-local put = compiled.bind("map_put", "int",
-  "void *, bool, const char *, int, const char *, int, double, void *")
+local WRITE = "void *, bool, const char *, int, const char *, int, double, void *"
 local incr = compiled.bind("map_incr", "int",
   "void *, bool, const char *, int, double, double, double, void *")
 -- sdml_written
@@ -35,22 +34,28 @@ local function usual_options(options)
   return (access.parse_ttl(ttl)), init
 end
 
---- As core.table_put.
----@return any ...
-function calls.put(map, is_kv, key, value, options)
-  if type(map) ~= "userdata" then return false end
-  local ms, init = usual_options(options)
-  if not ms or init or type(key) ~= "string" or type(value) ~= "string" then
-    return table_put(map, is_kv, key, value, options)
+calls.usual_options = usual_options
+
+-- Returns a function like `ordinary`, which is core.table_put or core.table_add.
+local function new_write(ordinary, through_ffi)
+  return function(map, is_kv, key, value, options)
+    if type(map) ~= "userdata" then return false end
+    local ms, init = usual_options(options)
+    if not ms or init or type(key) ~= "string" or type(value) ~= "string" then
+      return ordinary(map, is_kv, key, value, options)
+    end
+    local rc = through_ffi(map, is_kv, key, #key, value, #value, ms, out)
+    if rc == 1 then
+      return out.offset, out.partition, out.partitions, out.status, ms > 0 and ms or HUGE
+    end
+    if rc < 0 then return failure(rc) end
+    if rc ~= USE_BINDING then return false end
+    return ordinary(map, is_kv, key, value, options)
   end
-  local rc = put(map, is_kv, key, #key, value, #value, ms, out)
-  if rc == 1 then
-    return out.offset, out.partition, out.partitions, out.status, ms > 0 and ms or HUGE
-  end
-  if rc < 0 then return failure(rc) end
-  if rc ~= USE_BINDING then return false end
-  return table_put(map, is_kv, key, value, options)
 end
+
+calls.put = new_write(core.table_put, compiled.bind("map_put", "int", WRITE))
+calls.add = new_write(core.table_add, compiled.bind("map_add", "int", WRITE))
 
 --- As core.table_incr.
 ---@return any ...

@@ -29,6 +29,8 @@ end
 
 local function has(flags, flag) return flags % (2 * flag) >= flag end
 
+local function exclusive(flags) return flags - flags % 2 end -- without INCLUSIVE
+
 -- These functions return the next key, with its value unless the key must be skipped, and its
 -- offset and partition. They return nil at the end. They return false if the table must be updated
 -- first, and then whether that is because the file has no tree.
@@ -144,7 +146,7 @@ local function step(tbl, walk, is_key_only)
     walk.left = 0
     return nil
   end
-  walk.start, walk.flags = key, walk.flags - walk.flags % 2 -- No longer INCLUSIVE.
+  walk.start, walk.flags = key, exclusive(walk.flags)
   if is_key_only then return key end
   if walk.source ~= tbl.map then
     value = tbl.find(tbl, key, true)
@@ -184,22 +186,25 @@ function range.iterator(tbl, start, stop, reverse, inclusive, limit)
   end, walk
 end
 
---- Without a compiler, the iterator of a local kv is a C function, which takes the cursor's next
---- key if the table is current and the key is live. It leaves any other step to `general`.
+--- Without a compiler, the iterator of a local kv is a C function, which takes the next key if the
+--- table is current and the key is live. It leaves any other step to `general`.
 ---@param tbl table
 ---@param walk sediment.table.walk
 ---@param general fun(): string?, any
 ---@return fun(): string?, any
 function range.with_short_path(tbl, walk, general)
-  local map, cursor = tbl.map, walk.cursor
-  if not (tbl.kv and tbl.direct) or tbl.decode then return general end
+  local map, cursor, decode = tbl.map, walk.cursor, tbl.decode
+  if not (tbl.kv and tbl.direct) then return general end
   if not cursor or walk.source ~= map or not map.iterator then return general end
-  return map:iterator(cursor, walk.stop, walk.flags, function(count, last_key)
-    if count > 0 then walk.start, walk.left = last_key, walk.left - count end
+  local function general_step(has_stepped, last_key, left)
+    if has_stepped then
+      walk.start, walk.left, walk.flags = last_key, left, exclusive(walk.flags)
+    end
     local key, value = general()
-    local is_usual = walk.cursor == cursor and walk.source == map
-    return key, value, is_usual and walk.left or 0
-  end)
+    local is_usual = walk.cursor == cursor and walk.source == map and tbl.decode == decode
+    return key, value, is_usual and walk.left
+  end
+  return map:iterator(cursor, walk.stop, walk.start, general_step, decode, walk.flags, walk.left)
 end
 
 --- As `iterator` for keys alone, which include expired ones and may include deleted ones.
