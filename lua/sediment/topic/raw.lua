@@ -1,5 +1,6 @@
 -- The library's own access to the stored bytes, whatever formats a topic declares.
 local check = require "sediment.base.check"
+local core = require "sediment.core"
 local errors = require "sediment.base.errors"
 
 local raw = {}
@@ -19,6 +20,9 @@ local RawConsumer = {}
 ---@param config? table
 ---@return sediment.topic?, string?, string?
 function raw.topic(store, name, config)
+  -- store:topic would load and prepare the declared formats, only for them to be dropped here.
+  local is_plain_open = not config and type(store) == "userdata" and check.is_local(store)
+  if is_plain_open then return check.relay_to(2, "topic", pcall(core.store.topic, store, name)) end
   local topic, message, code = store:topic(name, config)
   if not topic then return nil, message, code end
   topic = type(topic) == "table" and rawget(topic, "raw") or topic
