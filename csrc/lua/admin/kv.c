@@ -20,6 +20,13 @@ static int topic_kind(lua_State *L) {
   return 1;
 }
 
+/* core.is_compacted(topic) -> boolean, as of the topic's last call */
+static int is_compacted(lua_State *L) {
+  const sdm_topic *t = sdml_topic_check(L, 1)->topic;
+  lua_pushboolean(L, (t->config.cleanup_policy & SDM_POLICY_COMPACT) != 0);
+  return 1;
+}
+
 /* core.declared_formats(topic) -> format, key format; nil for each that is not declared */
 static int declared_formats(lua_State *L) {
   const sdm_config_set *config = &sdml_topic_check(L, 1)->topic->entry.config;
@@ -65,6 +72,7 @@ static int script_deletes_segments(lua_State *L) {
 
 const luaL_Reg sdml_kv_functions[] = {
     {"topic_kind", topic_kind},
+    {"is_compacted", is_compacted},
     {"declared_formats", declared_formats},
     {"has_had_records", has_had_records},
     {"claim_kind", claim_kind},

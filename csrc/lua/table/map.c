@@ -16,14 +16,24 @@ sdml_map *sdml_map_check(lua_State *L, int arg) {
   return m;
 }
 
-/* core.map_open(topic) -> map | nil, message, code */
-static int map_open(lua_State *L) {
-  sdml_map *m = sdml_new(L, sizeof *m, SDML_MAP, 1);
-  m->topic = sdml_topic_check(L, 1);
-  int rc = sdm_table_open(m->topic->topic, &m->table);
-  if (rc != 0) return sdml_fail(L, rc);
+/* The map counts the changes and the builds from now on. */
+static void use_table(sdml_map *m, sdm_table *table) {
+  m->table = table;
+  m->build_steps = table->build_steps;
   sdml_map_count_changes(m);
   m->total_changes = 0;
+}
+
+/* core.map_open(topic [, peer]) -> map | nil, message, code
+** It shares the files of `peer`, a map of the same topic, unless that is closed. */
+static int map_open(lua_State *L) {
+  const sdml_map *peer = sdml_object_at(L, 2, SDML_MAP);
+  sdml_map *m = sdml_new(L, sizeof *m, SDML_MAP, 1);
+  m->topic = sdml_topic_check(L, 1);
+  sdm_table *table = peer && peer->table ? sdm_table_share(peer->table) : NULL;
+  int rc = table ? 0 : sdm_table_open(m->topic->topic, &table);
+  if (rc != 0) return sdml_fail(L, rc);
+  use_table(m, table);
   return 1;
 }
 
@@ -34,18 +44,20 @@ static int map_identity(lua_State *L) {
   return 1;
 }
 
-/* map:share(other) -> false if that is closed. Both then use its files, until each is closed. */
+/* map:share(other): both use its files, until each is closed. It ignores a closed one. */
 static int map_share(lua_State *L) {
   sdml_map *m = sdml_map_check(L, 1);
   const sdml_map *other = luaL_checkudata(L, 2, SDML_MAP);
-  lua_pushboolean(L, other->table != NULL);
-  if (!other->table) return 1;
+  if (!other->table) return 0;
   sdm_table *own = m->table;
-  m->table = sdm_table_share(other->table);
-  m->build_steps = m->table->build_steps;
+  use_table(m, sdm_table_share(other->table));
   sdm_table_free(own);
-  sdml_map_count_changes(m);
-  m->total_changes = 0;
+  return 0;
+}
+
+static int map_is_open(lua_State *L) {
+  const sdml_map *m = sdml_self(L, SDML_MAP);
+  lua_pushboolean(L, m->table != NULL);
   return 1;
 }
 
@@ -247,6 +259,7 @@ void sdml_open_map(lua_State *L) {
                                      {"stalled_ms", map_stalled_ms},
                                      {"identity", map_identity},
                                      {"share", map_share},
+                                     {"is_open", map_is_open},
                                      {"close", map_close},
                                      {NULL, NULL}};
   static const luaL_Reg meta[] = {{"__gc", map_gc}, {NULL, NULL}};

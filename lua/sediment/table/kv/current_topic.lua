@@ -11,6 +11,7 @@ local kv_topic = {}
 
 ---@class sediment.table.kv_topic
 ---@field follows_cluster boolean whether its reads leave all updates to the background
+---@field plan? sediment.table.plan which later opens can use while it is alive (plans.lua)
 ---@field needs_view? boolean it is that of store:view
 ---@field contents? any identifies what was built from the topic whose configs were last checked
 ---@field message? string why the last update has found a cluster's topic unusable

@@ -9,7 +9,9 @@ local keyed = require "sediment.table.values.key_format"
 local kv = require "sediment.table.kv"
 local kv_topic = require "sediment.table.kv.current_topic"
 local methods = require "sediment.table.methods"
+local plans = require "sediment.table.kv.plans"
 local raw = require "sediment.topic.raw"
+local state_table = require "sediment.table"
 local table_options = require "sediment.table.options"
 local usage = require "sediment.base.usage"
 
@@ -28,6 +30,7 @@ View.__index = View
 local getmetatable, type = getmetatable, type
 
 local OPTIONS = { key_format = true }
+local KV_OPTIONS = { format = "json" }
 local BOUNDS = { "prefix", "from", "to", "after" }
 local TAKES_BOUNDS = { pairs = true, range = true, watch = true }
 local READ_ONLY = "%s: the view %s cannot be written; change the rows of its inputs instead"
@@ -58,7 +61,15 @@ function view.options(name, given)
   end
   local problem = given and problem_of(given)
   if problem then usage.reject("view", 2, problem) end
-  return { format = "json", key_format = given and given.key_format }
+  return given and { format = "json", key_format = given.key_format } or KV_OPTIONS
+end
+
+local function open_if_view(store, name, options)
+  local plan = plans.find(store, name, options)
+  if plan then return state_table.open_planned(plan) end
+  local topic, message, code = kv_topic.only_view(name, raw.topic(store, name))
+  if not topic then return nil, message, code end
+  return kv.open_unmarked(store, name, topic, options)
 end
 
 --- Opens the kv of a view. The code is `script` while the topic is missing or is no view.
@@ -67,13 +78,11 @@ end
 ---@param options sediment.kv_options
 ---@return table?, string?, string?
 function view.open_kv(store, name, options)
-  local topic, message, code = kv_topic.only_view(name, raw.topic(store, name))
-  if not topic then return nil, message, code end
-  local tbl
-  tbl, message, code = kv.open_unmarked(store, name, topic, options)
+  local tbl, message, code = open_if_view(store, name, options)
   if not tbl then return kv_topic.only_view(name, nil, message, code) end
   local plain = keyed.unwrap(tbl)
   plain.kv.needs_view = true
+  local topic
   topic, message, code = kv_topic.only_view(name, plain.topic) -- It may have been recreated.
   if topic then return tbl end
   tbl:close()

@@ -2,6 +2,7 @@
 --
 -- A table takes a new format of its values in place. A key format needs another object
 -- (key_format.lua), so there it fails until the program opens it again. A job does that by itself.
+local check = require "sediment.base.check"
 local codecs = require "sediment.table.values.codec"
 local core = require "sediment.core"
 local errors = require "sediment.base.errors"
@@ -17,6 +18,7 @@ local declared_json = lazy.require "sediment.format.declared_json"
 
 local late_formats = {}
 
+--- It is replaced and never changed, since the handles of one plan share it.
 ---@class sediment.table.declaration
 ---@field given table the program's options
 ---@field watch sediment.first_load.watch
@@ -24,35 +26,48 @@ local late_formats = {}
 local NO_CODEC = { decode = false, encode = false }
 local ANY = "any"
 
---- Sets the fields that convert the values.
----@param tbl table
+---@param owner table a table or its plan
 ---@param options table as table_options.declare leaves them
 ---@param values? sediment.format
-function late_formats.set_codec(tbl, options, values)
-  local converts = options.decode or options.format
-  local codec = converts and codecs.new(tbl.name, options, values, warnings.of(tbl)) or NO_CODEC
+---@return sediment.table.codec
+function late_formats.new_codec(owner, options, values)
+  if not (options.decode or options.format) then return NO_CODEC end
+  local codec = codecs.new(owner.name, options, values, warnings.of(owner))
+  if options.is_declared_json then codec.encode = declared_json(codec.encode) end
+  return codec
+end
+
+--- Sets the fields that convert the values.
+---@param tbl table
+---@param options table
+---@param codec sediment.table.codec
+function late_formats.set_codec(tbl, options, codec)
   tbl.decode, tbl.encode, tbl.format = codec.decode, codec.encode, codec.format or false
   tbl.has_own_values = codec.decode and not options.decode
-  if options.is_declared_json then tbl.encode = declared_json(codec.encode) end
+end
+
+local function declaration_of(plan)
+  local given = plan.options.given
+  local values, keys = table_options.inherited(given, ANY, ANY)
+  if values ~= ANY and keys ~= ANY then return false end
+  return { given = given, watch = { format = plan.value_name, key_format = plan.key_name } }
 end
 
 --- Call it before a local table first reads its topic.
 ---@param tbl sediment.table.fields
----@param given table the program's options
----@param value_name? string what the topic declares
----@param key_name? string
-function late_formats.begin(tbl, given, value_name, key_name)
-  local values, keys = table_options.inherited(given, ANY, ANY)
-  if values ~= ANY and keys ~= ANY then return end
-  tbl.declaration = { given = given, watch = { format = value_name, key_format = key_name } }
-  tbl.awaits_formats = true
+---@param plan sediment.table.plan
+function late_formats.begin(tbl, plan)
+  if plan.declaration == nil then plan.declaration = declaration_of(plan) end
+  tbl.declaration = plan.declaration
+  tbl.awaits_formats = plan.declaration and not plan.has_final_formats
 end
 
 --- Call it when the table has moved to a recreated topic.
 ---@param tbl table
 function late_formats.note_new_topic(tbl)
   if not tbl.declaration then return end
-  tbl.declaration.watch.is_recreated = true
+  local watch = check.copy_with(tbl.declaration.watch, "is_recreated", true)
+  tbl.declaration = { given = tbl.declaration.given, watch = watch }
   tbl.awaits_formats = true
 end
 
@@ -60,7 +75,7 @@ local function take_values(tbl, found)
   local options = table_options.take(tbl.declaration.given, tbl.scheduler)
   table_options.declare(options, found.format, found.key_format)
   local _, values = formats.prepare(tbl.log, tbl.scheduler, tbl.store, tbl.name, options)
-  late_formats.set_codec(tbl, options, values)
+  late_formats.set_codec(tbl, options, late_formats.new_codec(tbl, options, values))
   tbl:use_codec(options)
 end
 
@@ -74,7 +89,7 @@ local function take(tbl, found)
     if not tbl:can_change_codec(old.is_recreated) then return false end
     take_values(tbl, found)
   end
-  tbl.declaration.watch = found
+  tbl.declaration = { given = given, watch = found }
   return true
 end
 
