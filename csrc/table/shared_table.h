@@ -43,7 +43,6 @@ typedef struct sdm_table { /* for one thread at a time */
   sdm_table_sort *sort;      /* kept while that is added, even if the files are closed */
   int64_t retry_ms;          /* no optional rewrite starts before this monotonic time */
   double fraction_read;      /* of the log, by the build; an estimate, or 0 if unknown */
-  uint64_t expected_keys;    /* that its writer is about to reach, or 0 */
   bool short_of_space;       /* this handle no longer presizes files */
   sdm_table_space space;
   sdm_table_stall full_disk;
