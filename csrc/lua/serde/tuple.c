@@ -81,7 +81,7 @@ static const char *push_formatted(lua_State *L, const char *pattern, double n) {
 }
 
 char *sdml_tuple_put_double(lua_State *L, char *out, double n) {
-  bool is_whole = n == floor(n);
+  bool is_whole = fabs(n) >= 0x1p52 || n == (double)(int64_t)n; /* floor() would need libm. */
   if (is_whole && n >= -0x1p63 && n < 0x1p63) return sdml_tuple_put_integer(out, (int64_t)n);
   char digits[SDML_TUPLE_NUMBER_ROOM - 8];
   size_t count = 0;
