@@ -30,6 +30,25 @@ describe("sediment report", function()
     return (support.succeeded(scripts.sediment(path, "report", "--output", "-")))
   end
 
+  it("reads the commits equally often, however many topics there are", function()
+    local offsets, report = require "sediment.local.offsets", require "sediment.command.monitor.report"
+    local path, store = support.begin()
+    local function count_reads(first, last)
+      for i = first, last do
+        assert(assert(store:topic("t" .. i, {})):append("k", "v"))
+        local consumer = assert(store:consumer { group = "g" .. i, topics = { "t" .. i } })
+        assert(consumer:poll() and consumer:commit() and consumer:close())
+      end
+      local reads = spy.on(offsets, "all")
+      local status = report.execute { store = path, output = path .. ".html", quiet = true }
+      reads:revert()
+      assert.equal(0, status)
+      assert.matches("g" .. last .. " (lag 0)", disk.read(path .. ".html"), 1, true)
+      return #reads.calls
+    end
+    assert.equal(count_reads(1, 2), count_reads(3, 8))
+  end)
+
   it("says which topics have no limit, as `topics` does", function()
     local path, store = support.begin { retention_ms = -1 }
     assert(store:topic("aged", { retention_ms = "30d", retention_bytes = 1000 }))

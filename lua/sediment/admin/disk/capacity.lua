@@ -88,7 +88,7 @@ end
 ---@return table<string, sediment.group_position[]> positions by topic
 function capacity.plan(store)
   local plan, by_topic = { topics = {}, groups_at_risk = {}, worst_case = 0, growth = 0 }, {}
-  local is_local, groups = check.is_local(store), group_status.all(store)
+  local is_local, groups = check.is_local(store), group_status.by_topic(group_status.all(store))
   local estimate, sizes = nil, {}
   if is_local then
     estimate, sizes = Estimate.begin(store, plan)
@@ -104,7 +104,7 @@ function capacity.plan(store)
     local remote = tiering.totals(stats)
     local bound, uncapped = local_bound(config, partitions * replication, plan.tier, remote)
     if remote then remote.worst_case = (capacity.bound(config, partitions) or {}).total end
-    by_topic[name] = positions.of_topic(groups, name, topic, stats, now, limit)
+    by_topic[name] = positions.of_topic(groups[name], name, topic, stats, now, limit)
     local row = {
       topic = name,
       partitions = partitions,

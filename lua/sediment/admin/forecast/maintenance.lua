@@ -219,14 +219,14 @@ end
 ---@return string?
 function maintenance.plan(store, at)
   at = at or core.now(store)
-  local groups, previews, rows = group_status.all(store), {}, {}
+  local groups, previews, rows = group_status.by_topic(group_status.all(store)), {}, {}
   for _, name in ipairs(must(store:topics())) do
-    previews[name] = try_topic(store, name, groups, at)
+    previews[name] = try_topic(store, name, groups[name], at)
   end
   local limit_failure = add_store_limit(store, previews, at)
   for _, name in ipairs(check.sorted_keys(previews)) do
     local row = previews[name].row
-    row.groups = unread_by(previews[name], groups)
+    row.groups = unread_by(previews[name], groups[name])
     if is_affected(row) then rows[#rows + 1] = row end
   end
   return rows, limit_failure

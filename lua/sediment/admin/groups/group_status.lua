@@ -83,16 +83,39 @@ function group_status.of(store, name)
   return status
 end
 
+--- Divides the groups by the topics that they read or mirror, so that a pass over all topics need
+--- not visit every group for each. A topic without groups has an empty table.
+---@param all table<string, sediment.group_status>
+---@return table<string, table<string, sediment.group_status>>
+function group_status.by_topic(all)
+  local by_topic = setmetatable({}, { __index = function(self, topic)
+    self[topic] = {}
+    return self[topic]
+  end })
+  for name, status in pairs(all) do
+    for _, topics in ipairs { status.offsets, status.subscribed or {}, status.mirrors or {} } do
+      for topic in pairs(topics) do by_topic[topic][name] = status end
+    end
+  end
+  return by_topic
+end
+
+--- Makes a group count as a reader of the topic, and adds the group if it is missing.
+---@param all table<string, sediment.group_status>
+---@param name string
+---@param topic string
+function group_status.subscribe(all, name, topic)
+  all[name] = all[name] or { members = 0, offsets = {}, subscribed = {} }
+  all[name].subscribed[topic] = true
+end
+
 --- Subscribes the groups of retention.groups to the topic, since it waits for them even if they
 --- have neither a member nor a commit.
 ---@param all table<string, sediment.group_status>
 ---@param topic string
 ---@param config table<string, any>
 function group_status.add_awaited(all, topic, config)
-  for _, name in ipairs(retention_groups.of(config)) do
-    all[name] = all[name] or { members = 0, offsets = {}, subscribed = {} }
-    all[name].subscribed[topic] = true
-  end
+  for _, name in ipairs(retention_groups.of(config)) do group_status.subscribe(all, name, topic) end
 end
 
 --- The topics whose partitions all count towards a group's lag, sorted.
