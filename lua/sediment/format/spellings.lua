@@ -1,6 +1,8 @@
 -- Compares the stored keys of the formats connect and registry, which map several of them to one
 -- text. Compaction keeps those apart, and they may even be of different records.
-local keys = require "sediment.changelog.keys"
+local lazy = require "sediment.base.lazy"
+
+local keys = lazy.require "sediment.changelog.keys"
 
 local TYPES = "keys of the types %s and %s count as one key if their values are equal"
 

@@ -6,10 +6,10 @@ local sediment = require "sediment"
 local address = require "sediment.base.address"
 local core = require "sediment.core"
 local registry_option = require "sediment.command.store.registry"
-local shared_tables = require "sediment.command.store.shared_tables"
 local lazy = require "sediment.base.lazy"
 
 local client = lazy.require "sediment.command.store.client"
+local shared_tables = lazy.require "sediment.command.store.shared_tables"
 
 local stores = {}
 
@@ -110,8 +110,8 @@ end
 function stores.with(given, options, body)
   local store, message, code = stores.open(given, options)
   if not store then return nil, message, code end
+  if not options.appends_to then return finish(store, pcall(body, store)) end
   local function update_tables()
-    if not options.appends_to then return end
     shared_tables.update(given.command, store, options.appends_to)
     if not (given.state_dir and address.is_cluster(stores.path(given))) then return end
     shared_tables.update_in(given.command, store, given.state_dir, function()
