@@ -1,5 +1,7 @@
 local core = require "sediment.core"
 local disk = require "disk"
+local offsets = require "sediment.local.offsets"
+local report = require "sediment.command.monitor.report"
 local scripts = require "scripts"
 local support = require "support"
 
@@ -31,7 +33,6 @@ describe("sediment report", function()
   end
 
   it("reads the commits equally often, however many topics there are", function()
-    local offsets, report = require "sediment.local.offsets", require "sediment.command.monitor.report"
     local path, store = support.begin()
     local function count_reads(first, last)
       for i = first, last do

@@ -26,8 +26,8 @@ describe("the mark of a clean shutdown", function()
 
   -- It reads the file as a broker would, so a preallocated end is an error too.
   local function values_in_file(partition)
-    local values = {}
-    for _, batch in ipairs(disk.batches(disk.read(path .. "/" .. partition .. "/" .. disk.log(0)))) do
+    local values, bytes = {}, disk.read(path .. "/" .. partition .. "/" .. disk.log(0))
+    for _, batch in ipairs(disk.batches(bytes)) do
       for _, record in ipairs(batch.records) do values[#values + 1] = record.value end
     end
     return table.concat(values, " ")
