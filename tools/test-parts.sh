@@ -295,7 +295,7 @@ faults sim/owners '' owners '--histories 40'
 faults sim/tables asan tables '--histories 4'
 faults sim/tables_flips '' tables '--flips --every 7'
 for target in manifest table checkpoint batch codecs files config control partition store import \
-    serde text csv tuple memo fields policy; do
+    serde text csv rows tuple memo fields policy; do
     faults fuzz/$target asan replay-$target "spec/fuzz/corpus/$target spec/fuzz/findings/$target"
 done
 for lua in lua5.3 lua5.5; do specs $lua '' $(portable_specs); done

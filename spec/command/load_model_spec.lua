@@ -8,17 +8,13 @@ local SEEDS, EXPORTS, KEYS = tonumber(os.getenv "SEEDS" or "4"), 6, 120
 
 -- The command, which kills itself before the write that its first argument numbers.
 local KILLED = [[
-local target, left = require "sediment.command.load.target", tonumber(table.remove(arg, 1))
-local open = target.open
-function target.open(...)
-  local state = open(...)
-  return setmetatable({}, { __index = function(_, name)
-    return function(_, ...)
-      if name == "put" or name == "delete" then left = left - 1 end
-      if left == 0 then io.popen "kill -KILL $PPID":close() end
-      return state[name](state, ...)
-    end
-  end })
+local core, left = require "sediment.core", tonumber(table.remove(arg, 1))
+local write_rows = core.write_rows
+require("sediment.command.load.writer").ROWS_PER_STEP = 1
+function core.write_rows(...)
+  left = left - 1
+  if left == 0 then io.popen "kill -KILL $PPID":close() end
+  return write_rows(...)
 end
 os.exit(require "sediment.command"(arg), true)]]
 

@@ -1,4 +1,4 @@
-/* The CSV reader, and the JSON objects that are written from its rows. */
+/* The CSV reader. */
 #include "fuzz/script.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {

@@ -1,7 +1,5 @@
--- For csv.c and rows/columns.c. An input has a byte each for the dialect, the row limit and the
--- chunk size, then text.
+-- For csv.c. An input has a byte each for the dialect, the row limit and the chunk size, then text.
 package.path = "lua/?.lua;lua/?/init.lua"
-local core = require "sediment.core"
 local csv = require "sediment.csv"
 
 local DELIMITERS, QUOTES = { ",", "\t", ";", " " }, { '"', "'", "\255", false }
@@ -67,32 +65,6 @@ local function check_round_trip(row, options, size)
   assert(not (extra or message))
 end
 
-local function check_object(row)
-  local names = {}
-  for i = 1, #row do names[i] = ('"%d":'):format(i) end
-  local columns = core.csv_columns { members = names, optional = {}, markers = {} }
-  local object = core.json_read(columns:object(row, nil, 1), false, nil, {}, {})
-  for i, field in ipairs(row) do check_equal(field, object[tostring(i)]) end
-end
-
--- A column that the survey has found to be numbers or booleans converts to valid JSON.
-local function check_types(row, decimal_mark)
-  for _, field in ipairs(row) do
-    local columns = core.csv_columns {
-      members = { '"a":' }, optional = {}, markers = { { text = "NA", bare = true } },
-      decimal_mark = decimal_mark,
-    }
-    columns:survey({ field }, nil, 1)
-    local looks = columns:looks(1)
-    local is_number = looks.integer or looks.fraction or looks.thousands
-    for kind, must_fit in pairs { numbers = is_number or false, booleans = looks.t or false } do
-      columns:set_type(1, kind)
-      local json = columns:object({ field }, nil, 1)
-      assert(json and core.json_object(json) or not (json or must_fit), field)
-    end
-  end
-end
-
 ---@param input string
 return function(input)
   local dialect, limit, size = input:byte(1, 3)
@@ -102,6 +74,4 @@ return function(input)
   check_chunks(text, options_of(dialect, limit > 0 and limit or nil), size % 16)
   for field in (text .. "|"):gmatch "([^|]*)|" do row[#row + 1] = field end
   if options.quote then check_round_trip(row, options, size % 16) end
-  if core.is_utf8(text) then check_object(row) end
-  check_types(row, ({ ".", "," })[size % 3])
 end

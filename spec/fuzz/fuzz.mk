@@ -1,7 +1,7 @@
 # Each of FUZZ_TARGETS is a program of libFuzzer (V=fuzz), and one that replays files.
 
 FUZZ_TARGETS := manifest table checkpoint batch codecs files config control partition store import \
-    serde text csv tuple memo fields policy
+    serde text csv rows tuple memo fields policy
 FUZZ_FOLDERS := control partition store import
 FUZZ_HELPERS := $(addprefix $(B)/spec/,fuzz/mend.o fuzz/input.o fuzz/ask.o fuzz/use.o sim/disk.o sim/disk_crash.o)
 SANITIZE_fuzz := -O1 -fsanitize=fuzzer-no-link,address,undefined -fno-sanitize-recover=all -fno-omit-frame-pointer
@@ -20,7 +20,7 @@ $(FUZZ_TARGETS:%=$(O)/fuzz-%): $(O)/fuzz-%: $(B)/spec/fuzz/%.o $(FUZZ_HELPERS) $
 $(FUZZ_FOLDERS:%=$(O)/fuzz-%): $(B)/spec/fuzz/mutate.o
 
 # These targets host Lua. Those in FUZZ_SCRIPTS have their checks in a Lua file of the same name.
-FUZZ_SCRIPTS := serde csv tuple memo fields
+FUZZ_SCRIPTS := serde csv rows tuple memo fields
 FUZZ_LUA := $(foreach t,checkpoint policy $(FUZZ_SCRIPTS),$(O)/fuzz-$(t) $(O)/replay-$(t))
 $(addprefix $(B)/spec/fuzz/,checkpoint.o policy.o script.o): override CPPFLAGS += $(CFLAGS_5.4)
 $(FUZZ_LUA): LDLIBS += $(O)/libsediment.a $(CODEC_LIBS) $(LIBS_5.4)

@@ -39,6 +39,60 @@ describe("sediment load on a cluster", function()
     return scripts.shell(("export XDG_STATE_HOME='%s'; (%s) 2>&1"):format(directory, line))
   end
 
+  local function rows_with(count, text)
+    local lines = { "id,s" }
+    for n = 1, count do lines[n + 1] = ("k%d,%s"):format(n, text) end
+    return table.concat(lines, "\n") .. "\n"
+  end
+
+  it("writes each row to the partition that has its key", function()
+    local directory, name, store = support.foreign(), real.fresh "load", real.open()
+    local topic = assert(store:topic(name, { cleanup_policy = "compact", partitions = 3 }))
+    for n = 1, 31 do assert(topic:append("k" .. n, "{}", { partition = 2 })) end
+    assert(topic:append("k1", "{}", { partition = 0, timestamp = os.time() * 1000 + 600000 }))
+    local said = run(directory, "load", name, rows_with(30, "x"), "--key=id")
+    assert.matches("0 added, 30 changed, 0 unchanged, 1 deleted", said)
+    assert.same({ 2, 0 }, { topic:latest(0), (topic:latest(1)) })
+    assert.matches("30 unchanged", run(directory, "load", name, rows_with(30, "x"), "--key=id"))
+  end)
+
+  it("sends its rows in batches", function()
+    local directory, name = support.foreign(), real.fresh "load"
+    run(directory, "load", name, rows_with(300, "x"), "--key=id")
+    local bytes = scripts.shell(("cat '%s'/1/data/%s-0/*.log | wc -c"):format(real.DIR, name))
+    assert.is_true(tonumber(bytes) < 300 * 61, bytes) -- That is the header of a batch.
+    assert.equal(300, assert(real.open():table(name)):count())
+  end)
+
+  it("loads rows that only together exceed max.message.bytes", function()
+    local directory, name, store = support.foreign(), real.fresh "load", real.open()
+    assert(store:topic(name, { cleanup_policy = "compact", max_message_bytes = 1000 }))
+    local file = rows_with(300, ("x"):rep(100))
+    assert.matches("300 added", run(directory, "load", name, file, "--key=id"))
+    assert.matches("300 unchanged", run(directory, "load", name, file, "--key=id"))
+  end)
+
+  it("reports a row that the broker rejects, and then deletes nothing", function()
+    local directory, name, store = support.foreign(), real.fresh "load", real.open()
+    run(directory, "load", name, rows_with(30, "x"), "--key=id")
+    disk.write(directory .. "late.lua", [[
+      local core = require "sediment.core"
+      local write_rows = core.write_rows
+      function core.write_rows(spool, map, most, put, send)
+        return write_rows(spool, map, most, put, function(key, value, partition)
+          send(key ~= "k7" and key or nil, value, partition) -- A compacted topic needs a key.
+        end)
+      end
+      os.exit(require "sediment.command"(arg), true)]])
+    disk.write(directory .. "f.csv", rows_with(29, "y"))
+    local said, status =
+      scripts.run(directory, "late.lua", "load", name, "f.csv", "--key=id", "--store", real.PATH)
+    assert.equal(1, status)
+    assert.not_matches("changed", said)
+    assert.matches("run the load again to finish it", said)
+    assert.equal(30, assert(store:table(name)):count())
+  end)
+
   it("takes the types from the stored rows, and needs the key each time", function()
     local directory, name = support.foreign(), real.fresh "load"
     run(directory, "load", name, "id,n,zip\na,1,01\n", "--key=id")

@@ -1,18 +1,17 @@
-/* Lists of entries that may not fit into memory; command/store/spool.lua describes the methods.
-**
-** All lists share one temporary file, which is created when the first of them has filled a chunk.
+/* All lists share one temporary file, which is created when the first of them has filled a chunk.
 ** A chunk is a header, followed by entries. An entry is five varlongs (the sizes of its key and
 ** value, and three numbers), followed by that key and value. */
+#include "lua/bulk/spool.h"
+
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/mem.h"
 #include "base/xxh.h"
-#include "lua/local.h"
 #include "os/temporary/files.h"
 
 static const char SPOOL[] = "sediment.spool";
 
-enum { KEY_SIZE, VALUE_SIZE, FIRST_NUMBER, INTEGERS = FIRST_NUMBER + 3 };
+enum { KEY_SIZE, VALUE_SIZE, FIRST_NUMBER, INTEGERS = FIRST_NUMBER + SDML_SPOOL_NUMBERS };
 enum { NONE = -1, BUCKETS_MAX = 1024, BUCKET_CHUNK_BYTES = 4096, SINGLE_CHUNK_BYTES = 65536 };
 
 typedef struct chunk_header {
@@ -25,7 +24,7 @@ typedef struct bucket {
   int64_t first, last; /* the positions of its chunks in the file, or NONE */
 } bucket;
 
-typedef struct spool {
+typedef struct sdml_spool {
   sdml_object object;
   int file; /* or NONE */
   int64_t file_size;
@@ -41,10 +40,22 @@ typedef struct spool {
   bucket buckets[];
 } spool;
 
-static spool *spool_check(lua_State *L) {
-  spool *s = luaL_checkudata(L, 1, SPOOL);
-  luaL_argcheck(L, s->count > 0, 1, "the spool is closed");
+spool *sdml_spool_check(lua_State *L, int index) {
+  spool *s = luaL_checkudata(L, index, SPOOL);
+  luaL_argcheck(L, s->count > 0, index, "the spool is closed");
   return s;
+}
+
+size_t sdml_spool_buckets(const spool *s) { return s->count; }
+
+static void raise_failure(lua_State *L, int code) {
+  if (code == SDM_NO_MEMORY) sdml_no_memory(L);
+  sdml_push_message(L);
+  lua_pushcfunction(L, sdml_error);
+  lua_insert(L, -2);
+  lua_pushliteral(L, "temporary_file");
+  lua_call(L, 2, 1);
+  lua_error(L);
 }
 
 /* core.spool(buckets) */
@@ -91,27 +102,36 @@ static int write_chunk(spool *s, bucket *b) {
   return 0;
 }
 
+static int add(spool *s, const sdml_spool_entry *e) {
+  bucket *b = &s->buckets[s->count == 1 ? 0 : sdm_hash64(e->key, e->key_size) % s->count];
+  size_t framing = sizeof(chunk_header) + (size_t)INTEGERS * SDM_VARLONG_MAX;
+  int rc = sdm_buf_reserve(&b->tail, framing + e->key_size + e->value_size);
+  if (rc < 0) return rc;
+  uint8_t *p = b->tail.data + (b->tail.size > 0 ? b->tail.size : sizeof(chunk_header));
+  p = sdm_put_varlong(p, (int64_t)e->key_size);
+  p = sdm_put_varlong(p, e->value ? (int64_t)e->value_size : NONE);
+  for (int i = 0; i < SDML_SPOOL_NUMBERS; i++) p = sdm_put_varlong(p, e->numbers[i]);
+  p = mempcpy(p, e->key, e->key_size);
+  if (e->value) p = mempcpy(p, e->value, e->value_size);
+  b->tail.size = (size_t)(p - b->tail.data);
+  return b->tail.size >= s->chunk_bytes ? write_chunk(s, b) : 0;
+}
+
+void sdml_spool_add(lua_State *L, spool *s, const sdml_spool_entry *e) {
+  int rc = add(s, e);
+  if (rc < 0) raise_failure(L, rc);
+}
+
+/* spool:add(key, value, three numbers) */
 static int spool_add(lua_State *L) {
   enum { KEY = 2, VALUE, NUMBERS };
-  spool *s = spool_check(L);
-  size_t key_size, value_size = 0;
-  const char *key = luaL_checklstring(L, KEY, &key_size);
-  const char *value = luaL_optlstring(L, VALUE, NULL, &value_size);
-  int64_t integers[INTEGERS] = {(int64_t)key_size, value ? (int64_t)value_size : NONE};
-  for (int i = FIRST_NUMBER; i < INTEGERS; i++) {
-    integers[i] = luaL_optinteger(L, NUMBERS + i - FIRST_NUMBER, 0);
-  }
-
-  bucket *b = &s->buckets[s->count == 1 ? 0 : sdm_hash64(key, key_size) % s->count];
-  size_t most = sizeof(chunk_header) + (size_t)INTEGERS * SDM_VARLONG_MAX + key_size + value_size;
-  int rc = sdm_buf_reserve(&b->tail, most);
-  if (rc < 0) return sdml_fail(L, rc);
-  uint8_t *p = b->tail.data + (b->tail.size > 0 ? b->tail.size : sizeof(chunk_header));
-  for (int i = 0; i < INTEGERS; i++) p = sdm_put_varlong(p, integers[i]);
-  p = mempcpy(p, key, key_size);
-  if (value) p = mempcpy(p, value, value_size);
-  b->tail.size = (size_t)(p - b->tail.data);
-  return sdml_done(L, b->tail.size >= s->chunk_bytes ? write_chunk(s, b) : 0);
+  spool *s = sdml_spool_check(L, 1);
+  sdml_spool_entry e = {};
+  e.key = luaL_checklstring(L, KEY, &e.key_size);
+  e.value = luaL_optlstring(L, VALUE, NULL, &e.value_size);
+  for (int i = 0; i < SDML_SPOOL_NUMBERS; i++) e.numbers[i] = luaL_optinteger(L, NUMBERS + i, 0);
+  sdml_spool_add(L, s, &e);
+  return 0;
 }
 
 /* ---- reading ---- */
@@ -141,35 +161,55 @@ static int load_next_chunk(spool *s) {
   return sdm_buf_append(&s->chunk, tail->data + header_size, tail->size - header_size);
 }
 
-/* spool:rewind(bucket) */
-static int spool_rewind(lua_State *L) {
-  spool *s = spool_check(L);
-  size_t index = (size_t)luaL_checkinteger(L, 2) - 1;
-  luaL_argcheck(L, index < s->count, 2, "no such bucket");
+void sdml_spool_rewind(spool *s, size_t index) {
   s->unread_tail = &s->buckets[index];
   s->next_chunk = s->buckets[index].first;
   s->at = s->chunk.size;
+}
+
+/* spool:rewind(bucket) */
+static int spool_rewind(lua_State *L) {
+  spool *s = sdml_spool_check(L, 1);
+  size_t index = (size_t)luaL_checkinteger(L, 2) - 1;
+  luaL_argcheck(L, index < s->count, 2, "no such bucket");
+  sdml_spool_rewind(s, index);
   return 0;
 }
 
-/* spool:next() -> key, value, three numbers | nothing at the end | nil, message, code */
-static int spool_next(lua_State *L) {
-  spool *s = spool_check(L);
+/* Returns 1, 0 at the end, or an error. */
+static int next(spool *s, sdml_spool_entry *e) {
   int rc = s->at == s->chunk.size ? load_next_chunk(s) : 0;
-  if (rc < 0) return sdml_fail(L, rc);
-  if (s->chunk.size == 0) return 0;
+  if (rc < 0 || s->chunk.size == 0) return rc;
 
   const uint8_t *p = s->chunk.data + s->at, *end = s->chunk.data + s->chunk.size;
   int64_t integers[INTEGERS] = {0};
   for (int i = 0; p && i < INTEGERS; i++) p = sdm_get_varlong(p, end, &integers[i]);
-  int64_t key_size = integers[KEY_SIZE], size = key_size + sdm_max(0, integers[VALUE_SIZE]);
-  if (!p || key_size < 0 || size > end - p) {
-    return sdml_fail(L, sdm_fail(SDM_CORRUPT, "a temporary file is corrupt"));
+  int64_t key_size = integers[KEY_SIZE], value_size = sdm_max(0, integers[VALUE_SIZE]);
+  if (!p || key_size < 0 || key_size + value_size > end - p) {
+    return sdm_fail(SDM_CORRUPT, "a temporary file is corrupt");
   }
-  s->at = (size_t)(p + size - s->chunk.data);
-  sdml_push_bytes(L, p, key_size);
-  sdml_push_bytes(L, p + key_size, integers[VALUE_SIZE]);
-  for (int i = FIRST_NUMBER; i < INTEGERS; i++) sdml_pushint(L, integers[i]);
+  s->at = (size_t)(p + key_size + value_size - s->chunk.data);
+  e->key = (const char *)p;
+  e->key_size = (size_t)key_size;
+  e->value = integers[VALUE_SIZE] < 0 ? NULL : e->key + key_size;
+  e->value_size = (size_t)value_size;
+  memcpy(e->numbers, integers + FIRST_NUMBER, sizeof e->numbers);
+  return 1;
+}
+
+bool sdml_spool_next(lua_State *L, spool *s, sdml_spool_entry *e) {
+  int rc = next(s, e);
+  if (rc < 0) raise_failure(L, rc);
+  return rc == 1;
+}
+
+/* spool:next() -> key, value, three numbers | nothing at the end */
+static int spool_next(lua_State *L) {
+  sdml_spool_entry e = {};
+  if (!sdml_spool_next(L, sdml_spool_check(L, 1), &e)) return 0;
+  lua_pushlstring(L, e.key, e.key_size);
+  sdml_push_bytes(L, e.value, e.value ? (int64_t)e.value_size : NONE);
+  for (int i = 0; i < SDML_SPOOL_NUMBERS; i++) sdml_pushint(L, e.numbers[i]);
   return INTEGERS;
 }
 

@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "base/text.h"
 #include "serde/json_scan.h"
 
 enum { WHOLE_DIGITS_MAX = 15, GROUP_DIGITS = 3, MARKER_SIZE_MAX = 4 };
@@ -52,7 +53,8 @@ static unsigned look_of_number(const number *n, char mark) {
 
 static bool has_decimal_comma(sdml_field field) {
   const char *whole = *field.text == '-' ? field.text + 1 : field.text;
-  const char *comma = whole + strspn(whole, "0123456789.");
+  const char *comma = whole;
+  while (sdm_is_digit(*comma) || *comma == '.') comma++;
   if (*comma != ',') return false;
   const char *end = sdm_skip_digits(comma + 1);
   return end > comma + 1 && end == field.text + field.size;
@@ -62,18 +64,18 @@ static bool has_decimal_comma(sdml_field field) {
 static bool is_word(sdml_field field, const char *word) {
   if (field.size != strlen(word)) return false;
   for (size_t i = 0; i < field.size; i++) {
-    char c = field.text[i];
-    if ((c >= 'A' && c <= 'Z' ? c - 'A' + 'a' : c) != word[i]) return false;
+    if (sdm_lower(field.text[i]) != word[i]) return false;
   }
   return true;
 }
 
 static bool is_marker(sdml_field field) {
-  static const char *const MARKERS[] = {"na",   "n/a", "#n/a", "nan", "null",
-                                        "none", "nil", "\\n",  "-",   "?"};
+  static const char MARKERS[][MARKER_SIZE_MAX + 1] = {"na",   "n/a", "#n/a", "nan", "null",
+                                                      "none", "nil", "\\n",  "-",   "?"};
   if (field.size > MARKER_SIZE_MAX) return false;
+  int first = sdm_lower(*field.text);
   for (size_t i = 0; i < sizeof MARKERS / sizeof *MARKERS; i++) {
-    if (is_word(field, MARKERS[i])) return true;
+    if (*MARKERS[i] == first && is_word(field, MARKERS[i])) return true;
   }
   return false;
 }

@@ -2,12 +2,7 @@
 #ifndef SDM_LUA_ROWS_SPELLING_H
 #define SDM_LUA_ROWS_SPELLING_H
 
-#include <stddef.h>
-
-typedef struct sdml_field {
-  const char *text;
-  size_t size;
-} sdml_field;
+#include "lua/rows/field.h"
 
 /* What a field looks like. A column is described by the union of its fields. */
 typedef enum sdml_look : unsigned {

@@ -19,7 +19,7 @@ local function remove_fields_of_file(candidates, rows)
     if kind:find "booleans" then candidates[name] = nil end -- Its empty fields are left out.
   end
   for _, value, row in rows.spool:entries() do
-    if not rows.keys:is_replaced(row) then
+    if not rows.target:is_replaced(row) then
       for name in pairs(fields_of(value)) do candidates[name] = nil end
     end
     if not next(candidates) then return end

@@ -35,10 +35,9 @@ function dialect.reader(source, sink)
     stray_quotes = tsv and not given.quote,
     trim = not given.no_trim,
     max_row_bytes = sink.row_limit,
+    skip_empty = true,
   }))
   reader.read_size = 1 -- Only the detection of the delimiter is worth waiting for more input.
-  reader.skipped = 0
-  reader.quoted = given.null and {}
   return reader
 end
 

@@ -93,7 +93,7 @@ end
 function doubts.check_header(sink, layout, rows, index)
   local given, header = sink.given, layout.header
   if given.columns then return end
-  if header.lines > 1 then doubts.check_lines(sink, layout, header) end
+  if header.lines > 1 then doubts.check_lines(sink, layout, header.raw) end
   if not given.header_line then
     check_titles(sink, rows, index)
     check_names(sink, layout)
@@ -127,13 +127,13 @@ end
 --- A stray quote can pair up with another one many rows later.
 ---@param sink sediment.sink
 ---@param layout sediment.csv_layout
----@param origin sediment.csv_origin of a row with several lines
-function doubts.check_lines(sink, layout, origin)
+---@param raw string a row with several lines
+function doubts.check_lines(sink, layout, raw)
   local pattern = layout.delimiter:gsub("%p", "%%%0")
   -- A column that was inferred from this very row may come from the stray quotes.
   local least = layout.min_width - (layout.is_short and 2 or 1)
   local lines, wide_lines, exact_lines = 0, 0, 0
-  for line in origin.raw:gmatch "[^\r\n]+" do
+  for line in raw:gmatch "[^\r\n]+" do
     local delimiters = select(2, line:gsub(pattern, ""))
     lines = lines + 1
     if delimiters >= least then wide_lines = wide_lines + 1 end
@@ -146,15 +146,13 @@ function doubts.check_lines(sink, layout, origin)
   end
 end
 
---- A delimiter in an unquoted value leaves an empty field too many, if the last column is empty. An
---- exporter that ends each row with a delimiter leaves one in all rows.
+--- For two rows of different widths, of which one is wider than the header.
 ---@param sink sediment.sink
 ---@param layout sediment.csv_layout
 ---@param one { line: integer, width: integer } a row
 ---@param other { line: integer, width: integer } a row of another width
-function doubts.check_widths(sink, layout, one, other)
+function doubts.shifted(sink, layout, one, other)
   if one.width < other.width then one, other = other, one end
-  if one.width <= #layout.header then return end
   local line = sink.line
   sink.line = one.line
   sink:doubt("shifted", SHIFTED, one.width, #layout.header, other.line, other.width)

@@ -93,6 +93,18 @@ function Stream:split_object()
   end
 end
 
+--- Passes the next object to a row loop, and those that follow it in the buffer.
+---@param loop any see csrc/lua/rows/json_rows.c
+---@param needs_commas boolean between the objects
+function Stream:take_objects(loop, needs_commas)
+  local after = loop:take(self.buffer, self.at, needs_commas)
+  if not after then
+    self:split_object() -- It reads the rest of the object, or rejects it.
+    after = loop:take(self.buffer, self.at, needs_commas)
+  end
+  self.at = after
+end
+
 --- Consumers print the tombstone that follows a deletion as null.
 function Stream:skip_null()
   repeat

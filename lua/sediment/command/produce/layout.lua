@@ -21,10 +21,9 @@ local nulls = require "sediment.command.produce.nulls"
 ---@field undecided table<integer, sediment.column_type> what to save for such a column
 ---@field is_inherited table<integer, true> the column has its type from earlier input
 ---@field columns any see csrc/lua/rows/columns.c
----@field private header_first string the first field as it was written
----@field private header_text string all of them
+---@field header_first string the first field as it was written
+---@field header_text string all of them
 local Layout = {}
-Layout.__index = Layout
 
 local ONE_FIELD = "the header is read as one field%s, or --delimiter %s if it is one"
 
@@ -100,25 +99,17 @@ end
 ---@param is_short? boolean
 ---@return sediment.csv_layout
 function Layout.new(sink, header, delimiter, is_short)
-  local self = setmetatable({
+  local self = {
     header = header, header_first = header[1], header_text = table.concat(header, "\n"),
     delimiter = delimiter, has_ascii_delimiter = delimiter:byte() < 128, is_short = is_short,
     parts = {}, types = {}, undecided = {}, is_inherited = {},
-  }, Layout)
+  }
   if is_short then table.insert(header, 1, "") end
   local required = required_names(header)
   self.names, self.min_width = headers.names(header), #required
   find_columns(self, sink, required)
   self.columns = new_columns(self, sink.given)
   return self
-end
-
---- Concatenated files repeat their header.
----@param row string[]
----@return boolean
-function Layout:is_header(row)
-  if row[1] ~= self.header_first or self.min_width <= 1 then return false end
-  return table.concat(row, "\n") == self.header_text
 end
 
 return Layout

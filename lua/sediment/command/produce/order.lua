@@ -12,8 +12,7 @@ local text = require "sediment.command.terminal.text"
 ---@field private is_full boolean whether that is `recent`
 ---@field private stale table<string, true> keys whose last row is not their newest
 ---@field private example? string such a key that is no longer followed
----@field private column? integer|false the field that stands in for a missing --timestamp
----@field private name? string of that field
+---@field private name? string of the field that stands in for a missing --timestamp
 ---@field private rises? boolean a key's time has increased
 local Order = {}
 Order.__index = Order
@@ -26,19 +25,18 @@ function Order.new()
   return setmetatable({ first = {}, recent = {}, stale = {}, bytes = 0, is_full = false }, Order)
 end
 
----@private
----@param values string[]
+--- Without --timestamp, the first field of the first row that has a date stands in for it.
+---@param values string[] that row's fields
 ---@param names string[]
----@return string? date in ISO 8601, from the first field that had one in the first row
-function Order:date_of(values, names)
-  if self.column == nil then
-    self.column = false
-    for i = #values, 1, -1 do
-      if values[i]:find(DATE) then self.column, self.name = i, names[i] end
+---@return integer? column
+function Order:choose_date(values, names)
+  for i, value in ipairs(values) do
+    if value:find(DATE) then
+      self.name = names[i]
+      return i
     end
   end
-  local column = self.column
-  return column and names[column] == self.name and values[column]:match(DATE) or nil
+  return nil
 end
 
 ---@private
@@ -52,13 +50,9 @@ function Order:make_room(key)
   self.recent, self.bytes, self.is_full = {}, #key + ENTRY_BYTES, true
 end
 
----@param key? string
----@param timestamp? number
----@param values? string[] the row's fields; required without a timestamp
----@param names? string[]
-function Order:add(key, timestamp, values, names)
-  local time = key and (timestamp or self:date_of(values or {}, names or {}))
-  if not key or not time then return end
+---@param key string
+---@param time number|string milliseconds, or a date in ISO 8601
+function Order:add(key, time)
   local newest = self.first[key] or self.recent[key]
   if not newest then self:make_room(key) end
   if newest and time < newest then
@@ -70,14 +64,22 @@ function Order:add(key, timestamp, values, names)
   times[key] = time
 end
 
+---@param key string
+---@param value string the row's field in the column of dates
+---@param name string of that field
+function Order:add_dated(key, value, name)
+  local date = name == self.name and value:match(DATE)
+  if date then self:add(key, date) end
+end
+
 ---@param is_compacted boolean otherwise the rows are probably events, of which some come late
 ---@return string?
 function Order:warning(is_compacted)
   if self.example then self.stale[self.example] = true end
   local key = check.sorted_keys(self.stale)[1]
   -- A date that nobody named may be any attribute, so it counts only if it never increases.
-  if not key or self.rises and (self.column or not is_compacted) then return nil end
-  local by = self.column and (" by the field '%s'"):format(text.escaped(self.name)) or ""
+  if not key or self.rises and (self.name or not is_compacted) then return nil end
+  local by = self.name and (" by the field '%s'"):format(text.escaped(self.name)) or ""
   local warning = "the last row of the key %s is not its newest%s; every row was appended, but "
     .. "in tables and compaction the last one wins"
   return warning:format(check.shown(key), by)
