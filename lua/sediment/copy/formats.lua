@@ -3,6 +3,7 @@
 local core = require "sediment.core"
 local declared = require "sediment.topic.declared"
 local errors = require "sediment.base.errors"
+local first_load = require "sediment.topic.first_load"
 local load_settings = require "sediment.topic.load_settings"
 
 local formats = {}
