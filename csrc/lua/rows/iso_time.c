@@ -1,5 +1,4 @@
 /* Reads a time in ISO 8601, for command/terminal/text.lua. Letter case does not matter. */
-#include <math.h>
 
 #include "base/text.h"
 #include "lua/rows/rows.h"
@@ -104,7 +103,9 @@ static int iso_time(lua_State *L) {
     return push_impossible(L, "day", (sdml_field){text, DATE_SIZE});
   if (read_clock(L, clock, &ms) != VALID) return push_impossible(L, "time of day", clock);
   if (of_zone != VALID) return push_impossible(L, "zone", zone);
-  sdml_pushint(L, (int64_t)floor((double)days * DAY_MS + ms - ahead_ms + 0.5));
+  double time = (double)days * DAY_MS + ms - ahead_ms + 0.5;
+  int64_t whole = (int64_t)time;
+  sdml_pushint(L, whole - ((double)whole > time)); /* floor() would need libm. */
   return 1;
 }
 
