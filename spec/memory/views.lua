@@ -18,6 +18,11 @@ local new_ledger = watch(core.view_ledger)
 function core.view_ledger(...)
   local ledger, closures = new_ledger(...)
   for name, closure in pairs(closures) do closures[name] = watch(closure) end
+  local new_readers = closures.new_readers
+  function closures.new_readers(...)
+    local step, look_up = new_readers(...)
+    return watch(step), watch(look_up)
+  end
   return ledger, closures
 end
 for _, name in ipairs { "view_writes", "view_read", "view_scan" } do
@@ -35,14 +40,16 @@ local LONG = ("x"):rep(300) -- It makes a buffer grow in the middle of a fact.
 local function call(f, ...) return true, f(...) end
 
 local function script(kind, version, try)
-  local function f(n, view)
-    local _, rate = try(view.get, view, "rows", "a")
+  local function f(row, view)
+    local _, joined = try(view.get, view, "rows", "a")
+    local n, rate = row.n, joined.n
     assert(rate == 1 or rate == 2, "no rate")
     assert(n > 0, "a bad row")
     if kind == "map" then return { n * rate, version } end
     for i = 1, n do try(view.emit, view, i, i == 2 and LONG or "\0", rate * version) end
   end
   local views = { v = { from = "rows", with = { "rows" }, on_error = "skip", [kind] = f } }
+  views.v.fields = version == 1 and { "n" } or nil
   return { group = "g", format = "json", schema = "v" .. version, views = views }
 end
 
@@ -69,9 +76,10 @@ local function history(path, kind, try)
     end
   end
   log = ""
-  assert(rows:put("a", "1") and rows:put("b", "9") and rows:put("bad", "0"))
+  assert(rows:put("a", '{"n":1}') and rows:put("b", '{"n":9,"x":0}'))
+  assert(rows:put("bad", '{"n":0}'))
   step(1)
-  assert(rows:put("a", "2") and rows:delete "b")
+  assert(rows:put("a", '{"n":2}') and rows:delete "b")
   step(1)
   step(2)
   assert(store:close())
