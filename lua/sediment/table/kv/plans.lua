@@ -31,11 +31,18 @@ end
 
 local function is_plain_table(given) return type(given) == "table" and not getmetatable(given) end
 
-local function is_reusable(given)
-  for name in pairs(given) do
-    if not REUSABLE[name] then return false end
+--- Returns what `keep` needs of the options, or nil if their plan is not to be reused. Call it
+--- before the open, which can yield to a request that changes the program's table.
+---@param given? table already checked
+---@return table?
+function plans.copy_options(given)
+  if given and getmetatable(given) then return nil end
+  local copy = {}
+  for name, value in pairs(given or NONE) do
+    if not REUSABLE[name] then return nil end
+    copy[name] = value
   end
-  return is_plain_table(given)
+  return copy
 end
 
 local function is_valid(plan)
@@ -58,15 +65,12 @@ end
 
 --- Call it for a topic that will pass the checks of a kv until its configs change.
 ---@param plan sediment.table.plan
----@param given? table the program's options
+---@param given table from `copy_options`
 ---@param version integer of the configs, from before the first check
 function plans.keep(plan, given, version)
-  given, plan.version = given or NONE, version
-  if not (is_reusable(given) and is_valid(plan)) then return end
-  plan.given, plan.option_count = {}, 0
-  for name, value in pairs(given) do
-    plan.given[name], plan.option_count = value, plan.option_count + 1
-  end
+  plan.given, plan.option_count, plan.version = given, 0, version
+  if not is_valid(plan) then return end
+  for _ in pairs(given) do plan.option_count = plan.option_count + 1 end
   recent[plan.store] = recent[plan.store] or setmetatable({}, { __mode = "v" })
   local list = recent[plan.store][plan.name]
   if not list or list[1].version ~= version then list = {} end
