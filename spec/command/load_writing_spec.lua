@@ -135,6 +135,15 @@ describe("the writes of a load", function()
     end)
   end)
 
+  it("delete a missing key although another writer has kept the number of keys", function()
+    loads.ok(csv(20, 1), "--key=id")
+    local said = patched([[after_call(core, "compare_rows", 1, function()
+      local other = assert(require "sediment".open("store", { background = false }))
+      assert(assert(other:kv "t"):delete "k0" and other:close())
+    end)]], csv(19, 1))
+    assert.matches("19 unchanged, 1 deleted", said)
+  end)
+
   it("and the comparison use the table's own methods if its file is unusable", function()
     loads.ok(csv(20, 1), "--key=id")
     local code = 'require("sediment.command.load.target").map_of = function() end'
