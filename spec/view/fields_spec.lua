@@ -4,6 +4,8 @@ local sediment = require "sediment"
 
 local build, failures, put, rows = fixture.build, fixture.failures, fixture.put, fixture.rows
 
+local LARGE = "12345678901234567890"
+
 local store
 
 local function itself(row) return row end
@@ -48,7 +50,7 @@ describe("fields", function()
       spaced = { ' {\n"b" : false , "x" : [ ] }\t', '{"b":false}' },
       repeated = { '{"a":1,"b":1,"a":2,"b":null}', '{"a":2}' },
       escaped = { '{"\\u0061":"\\"","\\u0078":"\\ud83d\\ude00","a\\u0000":1}', '{"a":"\\""}' },
-      digits = { '{"a":1.50,"b":12345678901234567890,"x":1}', '{"a":1.50,"b":12345678901234567890}' },
+      digits = { '{"a":1.50,"b":' .. LARGE .. ',"x":1}', '{"a":1.50,"b":' .. LARGE .. "}" },
       lenient = { '{"x":"a\tb","y":nan,"a":1.50}', '{"a":1.50}' },
     }
     local texts, expected = { null = "null" }, {}
