@@ -19,8 +19,8 @@ local SLICE_PAGES = 10
 ---@field after? string the suffix after which a slice begins
 ---@field except? table a second kv, whose keys the caller does not need. A page may omit them to
 --- save time, but may also have them, so the caller must still check each suffix
----@field ledger? any that of an index, whose memo is `except`. A page may then omit the entries that
---- some row has
+---@field ledger? any that of an index, whose memo is `except`. A page may then omit the entries
+--- that some row has
 
 -- Fills a page with keys only. It replaces core.view_scan for a table that has no current file.
 local function read_keys(range, after_key, page)
