@@ -6,7 +6,7 @@
 #include "serde/json_scan.h"
 #include "serde/spelling.h"
 
-enum { MINUTE_MS = 60 * 1000, DAY_MS = 24 * 60 * MINUTE_MS };
+static const int MINUTE_MS = 60 * 1000, DAY_MS = 24 * 60 * 60 * 1000;
 
 typedef enum finding { VALID, IMPOSSIBLE, MALFORMED } finding;
 
