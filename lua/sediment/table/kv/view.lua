@@ -82,11 +82,10 @@ function view.open_kv(store, name, options)
   if not tbl then return kv_topic.only_view(name, nil, message, code) end
   local plain = keyed.unwrap(tbl)
   plain.kv.needs_view = true
-  local topic
-  topic, message, code = kv_topic.only_view(name, plain.topic) -- It may have been recreated.
+  local topic, why, its_code = kv_topic.only_view(name, plain.topic) -- It may have been recreated.
   if topic then return tbl end
   tbl:close()
-  return nil, message, code
+  return nil, why, its_code
 end
 
 local function new_handle(name, open, scheduler)

@@ -36,7 +36,8 @@ end
 
 calls.usual_options = usual_options
 
--- Returns a function like `ordinary`, which is core.table_put or core.table_add.
+--- Returns a function like `ordinary`, which is core.table_put or core.table_add.
+---@return fun(map: any, is_kv: boolean, key: any, value: any, options: any): ...
 local function new_write(ordinary, through_ffi)
   return function(map, is_kv, key, value, options)
     if type(map) ~= "userdata" then return false end

@@ -59,7 +59,7 @@ end
 function late_formats.begin(tbl, plan)
   if plan.declaration == nil then plan.declaration = declaration_of(plan) end
   tbl.declaration = plan.declaration
-  tbl.awaits_formats = plan.declaration and not plan.has_final_formats
+  tbl.awaits_formats = plan.declaration ~= false and not plan.has_final_formats
 end
 
 --- Call it when the table has moved to a recreated topic.
