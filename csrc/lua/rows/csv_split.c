@@ -258,12 +258,13 @@ static int csv_count(lua_State *L) {
 /* core.csv_splitter { delimiter =, quote =, trim =, stray_quotes =, skip_empty =, limit = } */
 static int splitter_new(lua_State *L) {
   luaL_checktype(L, 1, LUA_TTABLE);
-  sdml_field delimiter = sdml_get_field(L, 1, "delimiter"), quote = sdml_get_field(L, 1, "quote");
-  luaL_argcheck(L, delimiter.size == 1, 1, "a delimiter is expected");
+  sdml_field quote = sdml_get_field(L, 1, "quote");
+  lua_getfield(L, 1, "delimiter");
+  char delimiter = *luaL_checkstring(L, -1);
   lua_getfield(L, 1, "limit");
   double limit = luaL_checknumber(L, -1);
   splitter *s = sdml_new(L, sizeof *s, SPLITTER, 0);
-  s->delimiter = *delimiter.text;
+  s->delimiter = delimiter;
   s->quote = quote.text ? (unsigned char)*quote.text : NO_QUOTE;
   s->trims = sdml_get_flag(L, 1, "trim");
   s->has_stray_quotes = sdml_get_flag(L, 1, "stray_quotes");

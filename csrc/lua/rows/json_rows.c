@@ -161,12 +161,12 @@ static int json_rows_take(lua_State *L) {
   sdml_push_owner(L, SELF);
   sdml_loop loop = sdml_loop_begin(L, OPTIONS);
   const char *taken = text + skipped;
-  for (const char *p = taken; p && split(L, r, p, text + size);
-       p = find_next(taken, needs_commas)) {
+  for (const char *p = taken; split(L, r, p, text + size);) {
     loop.line += sdml_count_line_feeds(taken, p);
     take_object(&loop, r);
     taken = p + r->raw.size;
     loop.line += sdml_count_line_feeds(p, taken);
+    if (!(p = find_next(taken, needs_commas))) break;
   }
   if (taken == text + skipped) return 0;
   sdml_loop_report(&loop);

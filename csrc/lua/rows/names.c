@@ -138,10 +138,11 @@ static const sdml_field *push_array(lua_State *L, int list, size_t count) {
 
 /* core.find_name(wanted, names) -> its index | nil, whether several names match */
 static int find_name_in_list(lua_State *L) {
-  luaL_checktype(L, 1, LUA_TSTRING);
+  sdml_field wanted = {};
+  wanted.text = luaL_checklstring(L, 1, &wanted.size);
   sdml_members members = {.count = lua_rawlen(L, 2)};
   members.names = push_array(L, 2, members.count);
-  ptrdiff_t i = find_name(&members, sdml_field_at(L, 1));
+  ptrdiff_t i = find_name(&members, wanted);
   if (i >= 0) return sdml_done_with(L, 0, i + 1);
   lua_pushnil(L);
   lua_pushboolean(L, i == SEVERAL);
@@ -150,12 +151,13 @@ static int find_name_in_list(lua_State *L) {
 
 /* core.find_member(path, names, JSON texts) -> a text | nil, the fields of a sdml_missing */
 static int find_member_in_lists(lua_State *L) {
-  luaL_checktype(L, 1, LUA_TSTRING);
+  sdml_field wanted = {};
+  wanted.text = luaL_checklstring(L, 1, &wanted.size);
   sdml_members members = {.count = lua_rawlen(L, 2)};
   members.names = push_array(L, 2, members.count);
   members.values = push_array(L, 3, members.count);
   sdml_missing missing;
-  sdml_field value = sdml_find_member(L, &members, sdml_field_at(L, 1), &missing);
+  sdml_field value = sdml_find_member(L, &members, wanted, &missing);
   sdml_push_field(L, value);
   return value.text ? 1 : 1 + sdml_push_missing(L, &missing);
 }
