@@ -16,6 +16,33 @@ local OPTIONS = {
   setmetatable({}, { __index = { ttl = "1d", init = 9 } }), { if_offset = false },
 }
 
+describe("a finalizer that uses a kv", function()
+  after_each(support.cleanup)
+
+  it("changes no result of the call that it interrupts", function()
+    local store, random, wrong = support.open(), Random.new(1), 0
+    local a, b = assert(store:kv "a"), assert(store:kv "b")
+    assert(a:put("k", "A") and a:put("other", "B") and b:put("k", "B") and b:put("n", 1e6))
+    local is_running = true
+    local function finalize()
+      if not is_running then return end
+      assert(b:get "k" and a:get "other" and b:incr("n", 1))
+    end
+    local newproxy = rawget(_G, "newproxy")
+    local keys, count = { "k", "missing", "missing" }, 0
+    for i = 1, newproxy and 60000 or 2000 do
+      if i % 10 == 0 and newproxy then getmetatable(newproxy(true)).__gc = finalize end
+      if i % 10 == 0 and not newproxy then setmetatable({}, { __gc = finalize }) end
+      local key = keys[random:int(1, #keys)]
+      if (a:get(key) or "A") ~= "A" then wrong = wrong + 1 end
+      count = count + 1
+      if a:incr("n", 1, { init = 0 }) ~= count then wrong = wrong + 1 end
+    end
+    is_running = false
+    assert.equal(0, wrong)
+  end)
+end)
+
 local function pick(random, list)
   local item = list[random:int(1, #list)]
   if item == NIL then return nil end

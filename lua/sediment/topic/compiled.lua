@@ -52,7 +52,8 @@ local function new_append()
       local value_size = type(value) == "string" and #value or type(value) == "nil" and -1
       if key_size and value_size then
         local offset = append(self, key, key_size, value, value_size, partition)
-        if offset >= 0 then return offset, partition[0] end
+        local p = partition[0] -- Leaving the trace below can run a finalizer that appends too.
+        if offset >= 0 then return offset, p end
         if offset ~= DECLINED then return fail(self, failure(offset)) end
       end
     end

@@ -14,7 +14,7 @@ local calls = {}
 local WRITE = "void *, bool, const char *, int, const char *, int, double, void *"
 local incr = compiled.bind("map_incr", "int",
   "void *, bool, const char *, int, double, double, double, void *")
--- sdml_written
+-- sdml_written. Read it before any branch: leaving a trace can run a finalizer that writes too.
 local out = ffi.new "struct { double offset, sum; int partition, partitions, status; }"
 local NO_INIT = 0 / 0
 local USE_BINDING = 2
@@ -46,9 +46,8 @@ local function new_write(ordinary, through_ffi)
       return ordinary(map, is_kv, key, value, options)
     end
     local rc = through_ffi(map, is_kv, key, #key, value, #value, ms, out)
-    if rc == 1 then
-      return out.offset, out.partition, out.partitions, out.status, ms > 0 and ms or HUGE
-    end
+    local offset, p, partitions, status = out.offset, out.partition, out.partitions, out.status
+    if rc == 1 then return offset, p, partitions, status, ms > 0 and ms or HUGE end
     if rc < 0 then return failure(rc) end
     if rc ~= USE_BINDING then return false end
     return ordinary(map, is_kv, key, value, options)
@@ -68,9 +67,11 @@ function calls.incr(map, is_kv, key, step, options)
     return table_incr(map, is_kv, key, step, options)
   end
   local rc = incr(map, is_kv, key, #key, step, init or NO_INIT, ms, out)
+  local offset, p, partitions, status = out.offset, out.partition, out.partitions, out.status
+  local sum = out.sum
   if rc == 1 then
     local life_ms = ms > 0 and ms or HUGE
-    return out.offset, out.partition, out.partitions, out.status, init and life_ms or 0, out.sum
+    return offset, p, partitions, status, init and life_ms or 0, sum
   end
   if rc < 0 then return failure(rc) end
   if rc ~= USE_BINDING then return false end
