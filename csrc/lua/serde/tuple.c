@@ -1,4 +1,5 @@
 /* The key format `tuple`, for lua/sediment/format/tuple.lua. */
+#include "base/text.h"
 #include "lua/serde/tuple.h"
 
 #include <math.h>
@@ -13,11 +14,9 @@ enum { BIAS = 500, EXPONENT_DIGITS = 3, NUMERIC_STRING_MAX = 399 };
 enum { STACK_ROOM = 2048, PIECE = 512 };
 enum { MARK = 1 }; /* starts a number, and an escaped byte of a string */
 
-static bool is_digit(char c) { return c >= '0' && c <= '9'; }
-
 static bool are_digits(const char *text, size_t size) {
   size_t count = 0;
-  while (count < size && is_digit(text[count])) count++;
+  while (count < size && sdm_is_digit(text[count])) count++;
   return count == size;
 }
 
@@ -87,7 +86,7 @@ char *sdml_tuple_put_double(lua_State *L, char *out, double n) {
   size_t count = 0;
   const char *text = push_formatted(L, is_whole ? "%.0f" : "%.16e", fabs(n));
   for (; *text && *text != 'e' && count < sizeof digits; text++) {
-    if (is_digit(*text)) digits[count++] = *text; /* The locale chooses the decimal point. */
+    if (sdm_is_digit(*text)) digits[count++] = *text; /* The locale chooses the decimal point. */
   }
   int exponent = *text == 'e' ? (int)strtol(text + 1, NULL, 10) : (int)count - 1;
   lua_pop(L, 1);

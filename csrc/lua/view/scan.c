@@ -15,7 +15,8 @@ static bool is_omitted(lua_State *L, ledger *l, sdm_table_file *other, sdml_byte
 }
 
 /* core.view_scan(source, prefix, the key to start after or nil, list, other source, ledger)
-**   -> the list's length, the last key unless the range has ended | false as above
+**   -> the list's length, the last key unless the range has ended
+**   | false if a file cannot be read directly
 ** It lists the rest of some keys, each with its value, or with false if that has a deadline. It
 ** omits those whose rest is a lasting key of the other source. With a ledger, that source is its
 ** memo, and it omits the entries of rows instead. Both can be nil. */

@@ -52,6 +52,7 @@ local function has_listed_failure(view, id)
 end
 
 -- This runs for each row of a build, so it first copies all that it needs to local variables.
+-- Unlike `call_row`, it notes no busy view, because only the visit of a change asks for those.
 local function visit_rows(view)
   local call, step, decode, f = view.call, view.closures.step, view.decode, view.f
   local argument, now, pause_at = call.argument, view.job.run.now, view.job.run.pause_at
