@@ -84,6 +84,17 @@ describe("the writes of a load", function()
     end)
   end
 
+  for name, earlier_rows in pairs { ["an empty table"] = 0, ["changed rows"] = 2 * ROWS } do
+    it("leave at most one step for the readers of " .. name .. " after a kill", function()
+      local reader = assert(store:kv("t", { format = "json" }))
+      if earlier_rows > 0 then loads.ok(csv(earlier_rows, 1), "--key=id") end
+      assert(reader:update())
+      local code = 'after_call(core, "write_rows", 2, kill)'
+      assert.equal(137, select(2, patched(code, csv(2 * ROWS, 2))))
+      assert.equal(earlier_rows + 4096, reader.map:position(0))
+    end)
+  end
+
   it("that precede a failure reach a reader", function()
     loads.ok(csv(ROWS, 1), "--key=id")
     local reader = assert(store:table("t", { shared = true }))

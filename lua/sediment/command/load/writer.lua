@@ -1,5 +1,6 @@
--- Writes the changes of a load. They are appended to the log in bulk, and the table then reads them
--- from there.
+-- Writes the changes of a load. They are appended to the log in steps, and the table reads each step
+-- from there. A reader would otherwise have to apply the whole backlog itself, and a read-only one
+-- would hold it in memory.
 local Sender = require "sediment.command.produce.sender"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
@@ -73,16 +74,14 @@ local function settle_partitions(spool, state)
 end
 
 --- A file that is built from the log, with one sort, costs a fraction of one that grows key by key.
---- Only an empty file is dropped for that, since a process that starts meanwhile has none to read.
+--- Only the file of a table that the load has created is dropped for that, since no program had it.
 ---@param state table
 ---@param appended integer records that the file lacks
 local function drop_empty_file(state, appended)
-  local map = check.is_local(state.topic) and target.map_of(state)
+  local map = target.map_of(state)
   if not map or appended < writer.ROWS_PER_STEP then return end
   local keys, _, build = map:count()
-  local earlier = 0
-  for p = 0, state.partitions - 1 do earlier = earlier + (map:position(p) or 0) end
-  if keys == 0 and earlier < appended then must(map:discard(true, build, "")) end
+  if keys == 0 then must(map:discard(true, build, "")) end
 end
 
 --- The deletions follow the durable rows, so that a row whose key has changed is never absent. Each
@@ -91,10 +90,13 @@ end
 ---@param state sediment.table
 ---@param topic sediment.topic
 ---@param advance function of a meter
-function writer.write(changes, state, topic, advance)
+---@param is_new boolean the load has created the table, which is still empty
+function writer.write(changes, state, topic, advance, is_new)
   local done, total = 0, changes.added + changes.changed + changes.deleted
   local sender = total > 0 and new_sender(state) or nil
+  local is_bulk_build = is_new and not sender
   local function on_step(rows)
+    if rows > 0 and not (sender or is_bulk_build) then must(state:update()) end
     done = done + rows
     if rows > 0 then advance(done, total, "writing") end
   end
@@ -103,7 +105,7 @@ function writer.write(changes, state, topic, advance)
     local before = done
     errors.undo_on_failure(show_appended, append_all, spool, state, sender, on_step)
     if done > before then
-      drop_empty_file(state, done - before)
+      if is_bulk_build then drop_empty_file(state, done - before) end
       must(state:update())
       settle_partitions(spool, state)
     end
