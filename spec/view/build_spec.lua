@@ -34,7 +34,9 @@ describe("a first build", function()
       map = map or assert(core.map_open(store:topic "v"))
       for _, reader in ipairs(readers) do
         fixture.raises("has not been built", reader.count, reader)
+        fixture.raises("has not been built", reader.stats, reader)
       end
+      assert.is_false(assert(store:view "v"):ready())
       local is_outdated = store:topic "v":latest() > 0 and not core.map_is_current(map)
       if is_outdated and map:count() == 0 then unbuilt = unbuilt + 1 end
     end

@@ -30,14 +30,17 @@ local function log_end(tbl)
   return highest
 end
 
+local IS_UNBUILT = { none = true, refilling = true, new = true }
+
 --- Takes the results of store:topic. A topic that is missing or is no view becomes the failure of a
---- view that has not been built.
+--- view that has not been built. So does a new view: its job may be writing only the log, from which
+--- opening its table would build all of it.
 ---@param name string
 ---@return any topic, string? message, string? code
 function kv_topic.only_view(name, topic, message, code)
   local status
   if topic then status, message, code = core.view_status(topic) end
-  if status == "none" or status == "refilling" or code == "unknown_topic" then
+  if IS_UNBUILT[status] or code == "unknown_topic" then
     return errors.catch(view_status.raise_unbuilt, name)
   end
   if not status then return nil, message, code end
