@@ -1,4 +1,7 @@
 -- Decimal and named amounts of `sum`.
+local Random = require "lifecycle.random"
+local amount_rules = require "sediment.job.view.amounts"
+local core = require "sediment.core"
 local fixture = require "view.fixture"
 
 local build_failing, put, rows = fixture.build_failing, fixture.put, fixture.rows
@@ -13,6 +16,34 @@ end
 describe("an amount", function()
   before_each(fixture.begin)
   after_each(fixture.cleanup)
+
+  it("is the same whether the ledger or its rule converts it", function()
+    local random, by_rule = Random.new(7), 0
+    for _, decimals in ipairs { 0, 1, 2, 5, 6, 12 } do
+      local call, rules = {}, {}
+      function rules.amount(given)
+        by_rule = by_rule + 1
+        return amount_rules.to_words(given, decimals)
+      end
+      local ledger, closures = core.view_ledger(rules, "sum", call, type, core.view_writes(),
+        core.view_writes(), 1000, decimals)
+      local function facts_of(amount)
+        closures.begin "id"
+        return pcall(closures.emit, call, "all", amount) and ledger:results()
+      end
+      for _ = 1, 1000 do
+        local digits = random:int(0, 10 ^ random:int(0, 9)) * 10 ^ 6 + random:int(0, 10 ^ 6)
+        local unit = 10 ^ random:int(0, 6)
+        local number = math.floor(digits / unit) * unit / 10 ^ random:int(6, 7)
+        if random:int(0, 1) == 1 then number = -number end
+        local is_valid, word = pcall(amount_rules.to_words, number, decimals)
+        local facts = facts_of(number)
+        assert.equal(is_valid, facts ~= false)
+        assert(not facts or facts:find(word:sub(1, -2) .. " ", 1, true) == 1, number)
+      end
+    end
+    assert(by_rule > 1000 and by_rule < 5000, by_rule)
+  end)
 
   it("that is rejected is shown with the digits that it has", function()
     local amounts = { a = 22.989769282, b = 1e13 + 1 / 3 }

@@ -31,6 +31,17 @@ const char *sdml_amount_read(const char *p, const char *end, sdml_amount *out) {
   return p;
 }
 
+bool sdml_amount_of_short_decimal(double number, int decimals, sdml_amount *out) {
+  enum { PLACES_MAX = 6 };
+  if (!(-1e8 < number && number < 1e8)) return false;
+  int places = decimals == 0 || decimals > PLACES_MAX ? PLACES_MAX : decimals;
+  int64_t scale = 1;
+  for (int place = 0; place < places; place++) scale *= 10;
+  int64_t scaled = (int64_t)(number * (double)scale + (number < 0 ? -0.5 : 0.5));
+  *out = (sdml_amount)scaled * (SDML_AMOUNT_ONE / scale);
+  return (double)scaled / (double)scale == number;
+}
+
 /* A whole part can exceed 64 bits, so its last digits are written separately. */
 static char *write_whole(char *out, sdml_amount whole) {
   if (whole <= UINT64_MAX) return sdm_spell_unsigned(out, (uint64_t)whole);

@@ -15,6 +15,11 @@ enum { SDML_AMOUNT_ROOM = 48 };
 ** it has read, or NULL if there is no digit. */
 const char *sdml_amount_read(const char *p, const char *end, sdml_amount *out);
 
+/* Converts a number below 10^8 that is the nearest double to a decimal of at most six places,
+** such as a price. That decimal has under 15 digits, and so is unique. `decimals` lowers the limit
+** of places, unless it is 0. Returns false for any other number (job/view/amounts.lua). */
+bool sdml_amount_of_short_decimal(double number, int decimals, sdml_amount *out);
+
 /* Writes the shortest decimal, in at most SDML_AMOUNT_ROOM bytes. Returns its end. */
 char *sdml_amount_write(char *out, sdml_amount amount);
 
