@@ -168,7 +168,7 @@ describe("resty.sediment over a cluster", function()
         store = assert(sediment.open(%q, { state_dir = "%%(folder)/state" }))
         state = assert(store:table(topic.name, { shared = true }))
         assert(state:update())
-        state.source, state.buffer = false, false]]):format(PATH),
+        state.source, state.reads_by_ffi = false, false]]):format(PATH),
       server = [[location /filter {
         return 204;
         header_filter_by_lua_block { failure = select(2, pcall(state.get, state, "a")) }

@@ -45,7 +45,8 @@ local function switch_cluster(tbl, id)
   end
   tbl.map, tbl.source, tbl.overlay = fresh.map, fresh.source, fresh.overlay
   tbl.writable, tbl.partitions = fresh.writable, fresh.partitions
-  tbl.buffer, tbl.ends, tbl.verified = tbl.source == tbl.map and tbl.buffer, {}, {}
+  tbl.reads_by_ffi = tbl.source == tbl.map and tbl.reads_by_ffi
+  tbl.ends, tbl.verified = {}, {}
   tbl.unreported, tbl.offline.id, fresh.closed = tbl.unreported + 1, id, true
 end
 
