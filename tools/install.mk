@@ -17,9 +17,9 @@ INCLUDES = $(filter csrc/%,$(shell $(CC) -MM -Icsrc csrc/sediment.h))
 at = $(DESTDIR)$(PREFIX)
 abi = $(if $(filter luajit,$(1)),5.1,$(1))
 
-MANUAL = $(wildcard LICENSE *.md docs/*.* docs/api/* csrc/*.md csrc/*/*.md lua/*/*.md lua/*/*/*.md \
-  lua/*/*/*/*.md examples/*.* examples/hand_over examples/data/*.* examples/nginx/*.* \
-  examples/nginx/start examples/prometheus/*)
+MANUAL = $(wildcard LICENSE *.md docs/*.* docs/api/* csrc/*.md csrc/*/*.md csrc/*/*/*.md \
+  lua/*/*.md lua/*/*/*.md lua/*/*/*/*.md examples/*.* examples/hand_over examples/data/*.* \
+  examples/nginx/*.* examples/nginx/start examples/prometheus/*)
 
 .PHONY: install-manual
 install-manual:
