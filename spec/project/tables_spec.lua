@@ -40,7 +40,13 @@ describe("the table layer", function()
   end)
 
   it("patches no method into an instance", function()
-    assert.same({}, lines_with { "rawset", "function state[.:]", "function self[.:]" })
+    assert.same({}, lines_with { "function state[.:]", "function self[.:]" })
+    -- That line sets only the fields that a table inherits, none of which is a method.
+    assert.same({ "table/class.lua:     rawset(self, name, value)" }, lines_with { "rawset" })
+    local fields = require "sediment.table.fields"
+    for _, inherited in ipairs { fields.RARE, fields.RARE_SHARED } do
+      for name, value in pairs(inherited) do assert.is_not_function(value, name) end
+    end
   end)
 
   for kind, shared in pairs { memory = false, shared = true } do

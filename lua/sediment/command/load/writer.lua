@@ -1,6 +1,6 @@
--- Writes the changes of a load. They are appended to the log in steps, and the table reads each step
--- from there. A reader would otherwise have to apply the whole backlog itself, and a read-only one
--- would hold it in memory.
+-- Writes the changes of a load. They are appended to the log in steps, and the table reads each
+-- step from there. A reader would otherwise have to apply the whole backlog itself, and a read-only
+-- one would hold it in memory.
 local Sender = require "sediment.command.produce.sender"
 local check = require "sediment.base.check"
 local core = require "sediment.core"

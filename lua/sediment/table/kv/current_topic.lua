@@ -33,8 +33,8 @@ end
 local IS_UNBUILT = { none = true, refilling = true, new = true }
 
 --- Takes the results of store:topic. A topic that is missing or is no view becomes the failure of a
---- view that has not been built. So does a new view: its job may be writing only the log, from which
---- opening its table would build all of it.
+--- view that has not been built. So does a new view: its job may be writing only the log, from
+--- which opening its table would build all of it.
 ---@param name string
 ---@return any topic, string? message, string? code
 function kv_topic.only_view(name, topic, message, code)
