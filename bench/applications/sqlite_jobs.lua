@@ -63,9 +63,11 @@ end
 sqlite.open(directory .. "/db")
 sqlite.exec [[PRAGMA locking_mode = EXCLUSIVE; PRAGMA synchronous = FULL;
   PRAGMA cache_size = -65536; PRAGMA mmap_size = 1073741824]]
--- Each commit to a large table changes most pages. Large pages and a rollback journal are then the
+-- Each commit to a large table changes most pages. Large pages and rare checkpoints are then the
 -- fastest durable setting.
-sqlite.exec(arg[3] == "large" and "PRAGMA page_size = 16384; PRAGMA journal_mode = PERSIST"
-  or "PRAGMA journal_mode = WAL")
+if arg[3] == "large" then
+  sqlite.exec "PRAGMA page_size = 16384; PRAGMA wal_autocheckpoint = 25000"
+end
+sqlite.exec "PRAGMA journal_mode = WAL"
 jobs[arg[2]]()
 sqlite.close()
