@@ -1,4 +1,4 @@
--- How `load` writes: in bulk to the log, from which the table is then updated or built.
+-- How `load` writes: to the log and the table's file, or for a new table to the log alone.
 local loads = require "loads"
 local of = require "commands"
 local scripts = require "scripts"
@@ -85,13 +85,13 @@ describe("the writes of a load", function()
   end
 
   for name, earlier_rows in pairs { ["an empty table"] = 0, ["changed rows"] = 2 * ROWS } do
-    it("leave at most one step for the readers of " .. name .. " after a kill", function()
+    it("leave no backlog for the readers of " .. name .. " after a kill", function()
       local reader = assert(store:kv("t", { format = "json" }))
       if earlier_rows > 0 then loads.ok(csv(earlier_rows, 1), "--key=id") end
       assert(reader:update())
       local code = 'after_call(core, "write_rows", 2, kill)'
       assert.equal(137, select(2, patched(code, csv(2 * ROWS, 2))))
-      assert.equal(earlier_rows + 4096, reader.map:position(0))
+      assert.equal(earlier_rows + 2 * 4096, reader.map:position(0))
     end)
   end
 

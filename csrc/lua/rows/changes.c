@@ -2,9 +2,11 @@
 **
 ** Each function reads the table's file through a map. If it gets no map, or finds the file
 ** unusable, it leaves the rest of its step to the table's own methods, which repair the file. */
+#include "base/assert.h"
 #include "lua/rows/collector.h"
 #include "lua/rows/rows.h"
 #include "lua/table/map.h"
+#include "store/table/update.h"
 
 enum { NO_FILE = -1 };
 
@@ -110,38 +112,58 @@ static int spool_keys(lua_State *L) {
 
 /* ---- writing ---- */
 
-static void append(lua_State *L, sdml_topic *t, const sdml_spool_entry *row, int32_t partition) {
-  sdm_record r = {.key = row->key,
-                  .key_size = (int32_t)row->key_size,
-                  .value = row->value,
-                  .value_size = row->value ? (int32_t)row->value_size : -1,
-                  .timestamp = sdml_last_now(sdml_topic_require_open(L, t)->store)};
-  int rc = sdm_topic_append(t->topic, &r, partition, 0, r.timestamp, &r.offset, &partition);
+static sdm_record record_of(lua_State *L, sdml_topic *t, const sdml_spool_entry *row) {
+  return (sdm_record){.key = row->key,
+                      .key_size = (int32_t)row->key_size,
+                      .value = row->value,
+                      .value_size = row->value ? (int32_t)row->value_size : -1,
+                      .timestamp = sdml_last_now(sdml_topic_require_open(L, t)->store)};
+}
+
+/* Writes only the log. */
+static void append(lua_State *L, sdml_map *m, const sdml_spool_entry *row, int32_t partition) {
+  sdm_record r = record_of(L, m->topic, row);
+  int rc = sdm_topic_append(m->topic->topic, &r, partition, 0, r.timestamp, &r.offset, &partition);
   if (rc < 0) sdml_throw(L, rc);
 }
 
-/* core.write_rows(spool, map?, most, put, send?) -> how many rows it has read
-** Continues the spool's iteration, and appends each row to the partition that holds its key. It
-** does not update the table. A cluster's rows go to `send(key, value, partition or nil)`. A key
-** with records in several partitions goes to `put(key, value)`. */
+/* Writes the log and the table's file. Returns whether that file shows the row. */
+static bool put(lua_State *L, sdml_map *m, const sdml_spool_entry *row, int32_t partition) {
+  sdm_table_write w = {.record = record_of(L, m->topic, row), .partition = partition};
+  int status = SDM_TABLE_MORE;
+  int rc = sdm_table_put(m->table, m->topic->topic, &w, w.record.timestamp, &status);
+  if (rc < 0) sdml_throw(L, rc);
+  SDM_ASSERT(rc == 1); /* The write has no condition. */
+  return status == SDM_TABLE_DONE || status == SDM_TABLE_REWRITING;
+}
+
+/* core.write_rows(spool, map?, most, put, send?, update?) -> how many rows it has read
+** Continues the spool's iteration, and appends each row to the partition that holds its key. With
+** `update`, it keeps the table current, and calls that function if the file has fallen behind. A
+** cluster's rows go to `send(key, value, partition or nil)`. A key with records in several
+** partitions goes to `put(key, value)`. */
 static int write_rows(lua_State *L) {
-  enum { SPOOL = 1, MAP, MOST, PUT, SEND };
+  enum { SPOOL = 1, MAP, MOST, PUT, SEND, UPDATE };
   sdml_spool *spool = sdml_spool_check(L, SPOOL);
   sdml_map *m = optional_map(L, MAP);
   int64_t most = luaL_checkinteger(L, MOST), count = 0;
-  bool is_local = lua_isnoneornil(L, SEND);
+  bool is_local = lua_isnoneornil(L, SEND), keeps_current = lua_toboolean(L, UPDATE);
   for (sdml_spool_entry row; count < most && sdml_spool_next(L, spool, &row); count++) {
     sdm_table_entry e;
     int found = look_up(&m, &row, &e);
+    int32_t partition = found == 1 ? (int32_t)e.partition : SDM_ANY_PARTITION;
     if (found < 0 || (found == 1 && e.is_extended)) {
       push_call(L, PUT, &row);
       lua_call(L, 2, 0);
-    } else if (is_local) {
-      append(L, m->topic, &row, found ? (int32_t)e.partition : SDM_ANY_PARTITION);
-    } else {
+    } else if (!is_local) {
       push_call(L, SEND, &row);
-      if (found) sdml_pushint(L, e.partition);
+      if (found) sdml_pushint(L, partition);
       lua_call(L, found ? 3 : 2, 0);
+    } else if (!keeps_current) {
+      append(L, m, &row, partition);
+    } else if (!put(L, m, &row, partition)) {
+      lua_pushvalue(L, UPDATE);
+      lua_call(L, 0, 0);
     }
   }
   return sdml_done_with(L, 0, count);

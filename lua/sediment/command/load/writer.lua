@@ -1,6 +1,6 @@
--- Writes the changes of a load. They are appended to the log in steps, and the table reads each
--- step from there. A reader would otherwise have to apply the whole backlog itself, and a read-only
--- one would hold it in memory.
+-- Writes the changes of a load. Each row reaches the table's file with its record, since a reader
+-- would have to wait for any backlog, or hold it in memory. There are two exceptions, whose rows
+-- the table reads from the log afterward: those for a cluster, and those of a new table.
 local Sender = require "sediment.command.produce.sender"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
@@ -32,17 +32,19 @@ end
 ---@param state table the shared table, with its internal fields
 ---@param sender? sediment.sender
 ---@param on_step fun(rows: integer)
-local function append_all(spool, state, sender, on_step)
+---@param is_bulk_build boolean
+local function append_all(spool, state, sender, on_step, is_bulk_build)
   local options = {}
   local send = sender and function(key, value, partition)
     options.partition = partition
     sender:send(key, value, options)
   end
   local function put_now(key, value) put(state, key, value) end
+  local update = not is_bulk_build and function() must(state:update()) end
   spool:rewind()
   repeat
     local map = target.map_of(state)
-    local count = core.write_rows(spool.lists, map, writer.ROWS_PER_STEP, put_now, send)
+    local count = core.write_rows(spool.lists, map, writer.ROWS_PER_STEP, put_now, send, update)
     if sender then sender:poll(0) end
     on_step(count)
   until count < writer.ROWS_PER_STEP
@@ -96,14 +98,13 @@ function writer.write(changes, state, topic, advance, is_new)
   local sender = total > 0 and new_sender(state) or nil
   local is_bulk_build = is_new and not sender
   local function on_step(rows)
-    if rows > 0 and not (sender or is_bulk_build) then must(state:update()) end
     done = done + rows
     if rows > 0 then advance(done, total, "writing") end
   end
   local function show_appended() errors.catch(state.update, state) end
   for _, spool in ipairs { changes.puts, changes.deletions } do
     local before = done
-    errors.undo_on_failure(show_appended, append_all, spool, state, sender, on_step)
+    errors.undo_on_failure(show_appended, append_all, spool, state, sender, on_step, is_bulk_build)
     if done > before then
       if is_bulk_build then drop_empty_file(state, done - before) end
       must(state:update())
