@@ -59,7 +59,7 @@ end
 ---@return function
 function formatted.records(records)
   return function(log, options)
-    local has_format = type(options) == "table"
+    local has_format = options and type(options) == "table"
       and (options.format ~= nil or options.key_format ~= nil)
     if not has_format then return records(log, options) end
     return records_with_formats(records, log, options)

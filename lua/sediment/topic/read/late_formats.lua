@@ -58,12 +58,9 @@ end
 ---@param named? { format?: any, key_format?: any }
 ---@param read function
 ---@param reader? { close: function }
----@param has_fixed_end? boolean the read returns no record that is appended from now on
 ---@return function
-function late_formats.check_read(topic, named, read, reader, has_fixed_end)
-  if not has_had_records(topic) then
-    return has_fixed_end and read or checking_first(read, topic, named)
-  end
+function late_formats.check_read(topic, named, read, reader)
+  if not has_had_records(topic) then return checking_first(read, topic, named) end
   local done, message, code = late_formats.check(topic, named)
   if not done and reader then reader:close() end
   errors.must(done, message, code)
