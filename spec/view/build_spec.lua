@@ -28,8 +28,13 @@ describe("a first build", function()
   it("writes only the view's log, and builds its file before it can be read", function()
     local other, unbuilt = assert(sediment.open(fixture.path, { readonly = true })), 0
     local readers, map
+    -- On a slow machine, the clock would end each slice before its commit is worth a sort.
+    local monotonic_ms, now = core.monotonic_ms, core.monotonic_ms()
+    finally(function() core.monotonic_ms = monotonic_ms end)
+    function core.monotonic_ms() return now end
     function Output.transact(...)
       transact(...)
+      if core.view_status(store:topic "v") == "ready" then return end
       readers = readers or { assert(store:view "v"), assert(other:view "v") }
       map = map or assert(core.map_open(store:topic "v"))
       for _, reader in ipairs(readers) do
@@ -43,8 +48,9 @@ describe("a first build", function()
     local job = assert(store:job(fixture.script({ v = { from = "rows", index = by_parity } }, 1)))
     while not fixture.store:topic "v.memo" or core.view_status(store:topic "v") ~= "ready" do
       assert(job:run(0))
+      now = now + 100
     end
-    Output.transact = transact
+    core.monotonic_ms, Output.transact = monotonic_ms, transact
     assert(job:close() and unbuilt > 3, unbuilt)
     assert.same({ ROWS, true }, { map:count(), map:is_ordered() })
     for _, reader in ipairs(readers) do assert.equal(ROWS, reader:count()) end
