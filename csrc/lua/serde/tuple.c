@@ -1,11 +1,11 @@
 /* The key format `tuple`, for lua/sediment/format/tuple.lua. */
-#include "base/text.h"
 #include "lua/serde/tuple.h"
 
 #include <math.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/text.h"
 #include "serde/spelling.h"
 
 #define PUT(out, literal) ((char *)mempcpy(out, literal, sizeof(literal) - 1))

@@ -92,11 +92,11 @@ end
 ---@param state sediment.table
 ---@param topic sediment.topic
 ---@param advance function of a meter
----@param is_new boolean the load has created the table, which is still empty
-function writer.write(changes, state, topic, advance, is_new)
+---@param is_untouched boolean the load has created the table, which is still empty
+function writer.write(changes, state, topic, advance, is_untouched)
   local done, total = 0, changes.added + changes.changed + changes.deleted
   local sender = total > 0 and new_sender(state) or nil
-  local is_bulk_build = is_new and not sender
+  local is_bulk_build = is_untouched and not sender
   local function on_step(rows)
     done = done + rows
     if rows > 0 then advance(done, total, "writing") end
