@@ -58,7 +58,8 @@ bench:  ## run the local benchmarks, against the machine's limits and other stor
 	@$(MAKE) bench-peers
 	@$(MAKE) bench-stalls
 	@build/bench/processes
-	@eval "$$(sh tools/setup/env.sh '$(LUAJIT)')"; '$(LUAJIT)' bench/log/writers.lua build/bench/data
+	@eval "$$(sh tools/setup/env.sh '$(LUAJIT)')"; \
+	  LUA_PATH="bench/?.lua;$$LUA_PATH" '$(LUAJIT)' bench/log/writers.lua build/bench/data
 	@for v in 5.4 luajit; do lua=$$([ $$v = 5.4 ] && echo '$(LUA54)' || echo '$(LUAJIT)'); \
 	  (eval "$$(sh tools/setup/env.sh $$lua)"; LUA_CPATH="build/bench/$$v/?.so;$$LUA_CPATH" $$lua bench/core/figures.lua $(ARGS)) || exit 1; done
 	@$(MAKE) bench-ratios
@@ -108,6 +109,7 @@ bench-lookups:  ## compare reads by offset, time and key with SQLite (COUNT=2000
 	@sh tools/setup/check-numbers.sh COUNT '$(COUNT)'
 	@+sh tools/setup/install-deps.sh bench && $(MAKE) $(PARALLEL) built application-peers
 	@for lua in '$(LUA54)' '$(LUAJIT)'; do (eval "$$(sh tools/setup/env.sh "$$lua")"; \
+	  LUA_PATH="bench/?.lua;$$LUA_PATH" \
 	  LUA_CPATH="build/bench/$$(sh tools/setup/lua-kind.sh "$$lua")/?.so;$$LUA_CPATH" \
 	  "$$lua" bench/log/lookups.lua build/bench/data/lookups $(or $(COUNT),200000)) || exit 1; done
 
@@ -116,7 +118,8 @@ bench-reads:  ## compare consumers, run, cat and copy with topic:records (COUNT=
 	@sh tools/setup/check-numbers.sh COUNT '$(COUNT)'
 	@sh tools/setup/install-deps.sh build
 	@$(MAKE) $(PARALLEL) built
-	@for lua in '$(LUA54)' '$(LUAJIT)'; do (eval "$$(sh tools/setup/env.sh $$lua)"; $$lua bench/log/read_paths.lua $(COUNT)) || exit 1; done
+	@for lua in '$(LUA54)' '$(LUAJIT)'; do (eval "$$(sh tools/setup/env.sh $$lua)"; \
+	  LUA_PATH="bench/?.lua;$$LUA_PATH" $$lua bench/log/read_paths.lua $(COUNT)) || exit 1; done
 
 bench-scale:  ## measure how each operation grows at ten times the size (ARGS="topics keys=100000")
 	@sh tools/setup/install-deps.sh build
@@ -150,6 +153,7 @@ bench-ratios:  ## check the cost of features and sizes (ONLY=)
 	@$(MAKE) $(PARALLEL) built
 	@mkdir -p build/bench/data
 	@for lua in '$(LUAJIT)' '$(LUA54)'; do \
+	  LUA_PATH="bench/?.lua;$${LUA_PATH:-;}" \
 	  "$$lua" bench/ratios/init.lua '$(ONLY)' $(ROUNDS) || exit 1; done
 
 .PHONY: bench-tables
@@ -178,6 +182,7 @@ bench-applications:  ## compare whole programs with SQLite and LMDB (ONLY=totals
 	@for lua in '$(LUA54)' '$(LUAJIT)'; do (eval "$$(sh tools/setup/env.sh "$$lua")"; \
 	  LUA_PATH="bench/?.lua;$$LUA_PATH" LUA_CPATH="build/bench/$$(sh tools/setup/lua-kind.sh "$$lua")/?.so;$$LUA_CPATH" \
 	  "$$lua" bench/applications/init.lua build/bench/data/applications $(or $(ROUNDS),3) '$(ONLY)') || exit 1; \
+	  LUA_PATH="bench/?.lua;$${LUA_PATH:-;}" \
 	  "$$lua" bench/applications/live.lua build/bench/data/applications $(or $(ROUNDS),3) '$(ONLY)' \
 	    $(LAST_COMMIT) '$(CFLAGS)' || exit 1; done
 
@@ -259,8 +264,9 @@ bench-shipping:  ## compare on_batch with on_record, and shipping from nginx wit
 	@sh tools/setup/install-deps.sh bench
 	@$(MAKE) $(PARALLEL) built
 	@for lua in '$(LUA54)' '$(LUAJIT)'; do (eval "$$(sh tools/setup/env.sh "$$lua")"; \
-	  "$$lua" bench/jobs/batches.lua $(ROUNDS)) || exit 1; done
-	@eval "$$(sh tools/setup/env.sh '$(LUA)')"; LUA_PATH="spec/?.lua;spec/support/?.lua;$$LUA_PATH" \
+	  LUA_PATH="bench/?.lua;$$LUA_PATH" "$$lua" bench/jobs/batches.lua $(ROUNDS)) || exit 1; done
+	@eval "$$(sh tools/setup/env.sh '$(LUA)')"; \
+	  LUA_PATH="bench/?.lua;spec/?.lua;spec/support/?.lua;$$LUA_PATH" \
 	  '$(LUA)' bench/nginx/shipping.lua $(or $(SECONDS),2) $(ROUNDS)
 
 .PHONY: bench-nginx
@@ -275,7 +281,9 @@ bench-nginx:  ## compare ways to log requests in nginx (SECONDS=1 per round)
 bench-openresty:  ## compare background work on NGINX=path with the system's nginx
 	@sh tools/setup/install-deps.sh
 	@$(MAKE) $(PARALLEL) built
-	@eval "$$(sh tools/setup/env.sh '$(LUA)')"; LUA_PATH="spec/?.lua;spec/support/?.lua;$$LUA_PATH" '$(LUA)' bench/nginx/builds.lua $(ROUNDS)
+	@eval "$$(sh tools/setup/env.sh '$(LUA)')"; \
+	  LUA_PATH="bench/?.lua;spec/?.lua;spec/support/?.lua;$$LUA_PATH" \
+	  '$(LUA)' bench/nginx/builds.lua $(ROUNDS)
 
 .PHONY: bench-kafka
 bench-kafka:  ## compare appends to and reads from a broker with kcat (COUNT=1000000 ROUNDS=3)

@@ -1,6 +1,7 @@
 -- Whole applications beside the same programs on LMDB or SQLite. Each figure is the median of
 -- rounds in which the two sides alternate. PATTERN selects rows by name.
 --     lua bench/applications/init.lua DIRECTORY ROUNDS [PATTERN]
+local median = require "median"
 local programs = require "applications.programs"
 local upkeep = require "applications.upkeep"
 local view_builds = require "applications.view_builds"
@@ -43,11 +44,6 @@ for _, keys in ipairs { 10000, 100000 } do
     local name = row[1] .. "_" .. keys
     ROWS[#ROWS + 1] = { name, "SQLite", row[2], row[3], jit = row[4] }
   end
-end
-
-local function median(list)
-  table.sort(list)
-  return list[math.ceil(#list / 2)]
 end
 
 ---@param application bench.application

@@ -1,6 +1,8 @@
 -- What one change of a view's input costs, in this tree and in the last release. Each figure is
 -- the median of rounds in which the two alternate. PATTERN selects rows by name.
 --     lua bench/applications/live.lua DIRECTORY ROUNDS PATTERN COMMIT CFLAGS
+local median = require "median"
+
 local directory, rounds, only, lua = arg[1], assert(tonumber(arg[2])), arg[3], arg[-1]
 
 local PROGRAM = [[eval "$(sh tools/setup/env.sh '%s' '%s')"; export SEDIMENT_LUA='%s'
@@ -34,11 +36,6 @@ local ROWS = {
   { name = "live_bytes", unit = "of commits with 20 views", figure = "bytes", limit = 6000 },
   { name = "live_step", unit = "CPU ms of the longest run(0)", figure = "step", limit = 50 },
 }
-
-local function median(list)
-  table.sort(list)
-  return list[math.ceil(#list / 2)]
-end
 
 local function report(row, release)
   local measure, ours, theirs = row.measure or run, {}, {}

@@ -2,6 +2,7 @@
 -- figure is the median of rounds in which the sides alternate. bench/cache/run prepares the paths.
 --     lua init.lua KEYS ROUNDS [SERVERS]
 local changelog = require "cache.changelog"
+local median = require "median"
 local sediment = require "sediment"
 local sides = require "cache.sides"
 local sqlite = require "sqlite_module"
@@ -36,11 +37,6 @@ local function copy_to_broker()
     batch[#batch + 1] = { key = key, value = value }
   end)
   assert(topic:append_batch(batch) and cluster:close())
-end
-
-local function median(list)
-  table.sort(list)
-  return list[math.ceil(#list / 2)]
 end
 
 ---@return number ready_ms, number all_ms

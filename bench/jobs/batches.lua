@@ -1,5 +1,6 @@
 -- on_batch beside on_record under sediment run, and the memory that a backlog takes.
 --     lua bench/jobs/batches.lua [ROUNDS]
+local median = require "median"
 local sediment = require "sediment"
 
 local ROUNDS = tonumber(arg[1] or "5")
@@ -48,11 +49,6 @@ local function run(way, size)
   local seconds, megabytes = pipe:read("*n", "*n")
   pipe:close()
   return assert(seconds, way), megabytes
-end
-
-local function median(list)
-  table.sort(list)
-  return list[math.ceil(#list / 2)]
 end
 
 local function compare(body, size)

@@ -2,6 +2,7 @@
 --     SEDIMENT_CLUSTER=HOST:PORT LUA kafka_mirror.lua COUNT ROUNDS DIRECTORY
 -- Each turn is a process of its own, and its start-up counts. kcat reads from and writes to a file.
 local core = require "sediment.core"
+local median = require "median"
 local sediment = require "sediment"
 
 local SERVERS = os.getenv "SEDIMENT_CLUSTER"
@@ -70,13 +71,6 @@ local function round(turns)
   assert(size "read" == size "lines" + count * #"sediment.source=edge")
   assert(cluster:delete_topic(ours) and cluster:delete_topic(theirs))
   os.execute(("rm -r '%s/target' '%s/read'"):format(directory, directory))
-end
-
-local function median(list, f)
-  local values = {}
-  for i, item in ipairs(list) do values[i] = f(item) end
-  table.sort(values)
-  return values[math.ceil(#values / 2)]
 end
 
 local turns = { ["to a cluster"] = {}, ["from a cluster"] = {} }

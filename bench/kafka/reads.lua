@@ -2,6 +2,7 @@
 -- a child process that connects, reads the whole topic and checks CRCs. Members of a group
 -- also join, commit and leave, and are compared with kcat as a member.
 --     lua bench/kafka/reads.lua RECORDS ROUNDS
+local median = require "median"
 local sediment = require "sediment"
 local now = require("sediment.core").monotonic_ms
 
@@ -58,12 +59,6 @@ for round = 1, assert(tonumber(arg[2])) do
     if way.is_baseline then baseline = rates[i][round] end
     ratios[i][round] = rates[i][round] / baseline
   end
-end
-
----@param list number[]
-local function median(list)
-  table.sort(list)
-  return list[math.ceil(#list / 2)]
 end
 
 print(("\n%-18s %10s %10s"):format("reading, " .. arg[-1], "thousand/s", "relative"))

@@ -2,6 +2,7 @@
 --     lua bench/log/lookups.lua DIRECTORY RECORDS
 -- Both sides read the same rows, and their results are compared.
 local cjson = require "cjson"
+local median = require "median"
 local sediment = require "sediment"
 local sqlite = require "sqlite_module"
 
@@ -140,13 +141,6 @@ local function measure(read, calls, seed)
     sum = sum + read(PAGE + seed % (count - 2 * PAGE))
   end
   return (os.clock() - start) * 1e6 / calls, sum
-end
-
----@param list number[]
----@return number
-local function median(list)
-  table.sort(list)
-  return list[math.ceil(#list / 2)]
 end
 
 print(("%s, %d records"):format(rawget(_G, "jit") and "LuaJIT" or _VERSION, count))

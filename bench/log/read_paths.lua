@@ -1,6 +1,7 @@
 -- The time that each way of reading a topic takes, relative to topic:records in the same round.
 --     lua bench/log/read_paths.lua [RECORDS [PATTERN]]
 -- The commands run as child processes, and their times include startup.
+local median = require "median"
 local sediment = require "sediment"
 local now = require("sediment.core").monotonic_ms
 
@@ -110,12 +111,6 @@ local function timed(f)
   local began = now()
   f()
   return now() - began
-end
-
----@param list number[]
-local function median(list)
-  table.sort(list)
-  return list[math.ceil(#list / 2)]
 end
 
 print(("\n%-24s %10s %22s"):format(arg[-1], "ns/record", "time / topic:records"))

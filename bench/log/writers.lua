@@ -2,6 +2,7 @@
 -- rate against one process, and the latency of a call. The rounds alternate.
 --     luajit bench/log/writers.lua DIRECTORY
 local ffi = require "ffi"
+local median = require "median"
 local sediment = require "sediment"
 
 ffi.cdef "int clock_gettime(int clock, long *time); int usleep(unsigned us);"
@@ -53,11 +54,8 @@ local function turn(method, processes)
   return { rate = CALLS[method] / worst[1], p99 = worst[2], p999 = worst[3] }
 end
 
-local function median(turns, field)
-  local values = {}
-  for i, each in ipairs(turns) do values[i] = each[field] end
-  table.sort(values)
-  return values[math.ceil(#values / 2)]
+local function median_of(turns, field)
+  return median(turns, function(each) return each[field] end)
 end
 
 if arg[2] then return write(arg[1], arg[2], tonumber(arg[3]), tonumber(arg[4])) end
@@ -74,7 +72,7 @@ for _, method in ipairs { "append", "put" } do
   for _, processes in ipairs { 1, 2, 4 } do
     local list = turns[processes]
     print(("%-6s %d %11.2f %21.2f %9.1f %9.1f"):format(method, processes,
-      median(list, "rate") / 1e6, median(list, "ratio"), median(list, "p99") * 1e6,
-      median(list, "p999") * 1e6))
+      median_of(list, "rate") / 1e6, median_of(list, "ratio"), median_of(list, "p99") * 1e6,
+      median_of(list, "p999") * 1e6))
   end
 end

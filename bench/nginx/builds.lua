@@ -1,6 +1,7 @@
 -- Compares background work on the nginx that NGINX names with that on the system's nginx.
 --     bench/nginx/builds.lua [ROUNDS]
 -- The worker is quiet: its only request waits on a semaphore, so no traffic wakes the event loop.
+local median = require "median"
 local scripts = require "scripts"
 local server = require "nginx.server"
 local support = require "support"
@@ -80,11 +81,6 @@ local function measure(environment, case)
   local command = ("%s %s %s measure %s %d"):format(environment, arg[-1], arg[0], case[1], case[2])
   local output = scripts.shell(command)
   return assert(tonumber(output), output)
-end
-
-local function median(list)
-  table.sort(list)
-  return list[math.ceil(#list / 2)]
 end
 
 assert(not server.missing, server.missing)

@@ -3,6 +3,7 @@
 --     bench/nginx/shipping.lua [SECONDS [ROUNDS]]
 local core = require "sediment.core"
 local disk = require "disk"
+local median = require "median"
 local scripts = require "scripts"
 local server = require "nginx.server"
 local support = require "support"
@@ -72,13 +73,6 @@ local function turn(path)
   return { rate = responses / seconds, cpu = (cpu_us() - before) / responses, backlog = backlog }
 end
 
-local function median(f)
-  local values = {}
-  for round = 1, ROUNDS do values[round] = f(round) end
-  table.sort(values)
-  return values[math.ceil(ROUNDS / 2)]
-end
-
 local function measure()
   local turns = { access_log = {}, shipping = {} }
   for round = 0, ROUNDS do -- The first one compiles what is hot.
@@ -89,10 +83,10 @@ local function measure()
   for _, path in ipairs { "access_log", "shipping" } do
     local own = turns[path]
     print(("%-12s %10.0f %8.2f %8.1f %16d"):format(path,
-      median(function(i) return own[i].rate end),
-      median(function(i) return own[i].rate / turns.access_log[i].rate end),
-      median(function(i) return own[i].cpu end),
-      median(function(i) return own[i].backlog end)))
+      median(own, function(each) return each.rate end),
+      median(own, function(each, i) return each.rate / turns.access_log[i].rate end),
+      median(own, function(each) return each.cpu end),
+      median(own, function(each) return each.backlog end)))
   end
 end
 

@@ -1,6 +1,8 @@
 -- The ratios of CPU time that a release must keep, between features and between sizes. Each figure
 -- is the median of five rounds, in which the two sides alternate.
 --     lua bench/ratios/init.lua [PATTERN [ROUNDS]]
+local median = require "median"
+
 local lua, only, has_jit = arg[-1], arg[1] or "", rawget(_G, "jit") ~= nil
 
 local ROUNDS, DIRECTORY = tonumber(arg[2]) or 5, "build/bench/data/ratios"
@@ -29,11 +31,6 @@ local function measure(workload)
   local figure = tonumber(pipe:read "*a")
   pipe:close()
   return assert(figure, workload .. " has failed")
-end
-
-local function median(list)
-  table.sort(list)
-  return list[math.ceil(#list / 2)]
 end
 
 local function verdict(figure, limit) return figure > limit and "  SHORT" or "" end

@@ -1,6 +1,7 @@
 -- store:kv beside LMDB with a writable map: CPU time, as medians of alternating rounds. LuaJIT
 -- calls LMDB through its FFI, and Lua 5.4 through lmdb_module.c.
 --     lua bench/tables/kv.lua DIRECTORY KEYS
+local median = require "median"
 local sediment = require "sediment"
 
 local ROUNDS, VALUE = 9, ("v"):rep(100)
@@ -38,11 +39,6 @@ local ROWS = {
     end))]],
   },
 }
-
-local function median(list)
-  table.sort(list)
-  return list[math.ceil(#list / 2)]
-end
 
 assert(require("lfs").mkdir(directory))
 local store = assert(sediment.open(directory .. "/store"))

@@ -1,6 +1,7 @@
 -- store:kv beside ngx.shared.DICT in one nginx worker, without contention: the CPU time of a call,
 -- in alternating rounds.
 --     luajit bench/tables/one_worker.lua [KEYS...]
+local median = require "median"
 local server = require "nginx.server"
 local support = require "support"
 
@@ -31,11 +32,6 @@ local LOCATION = [==[location / { content_by_lua_block {
   loop(d, keys, ("v"):rep(100))
   ngx.print((os.clock() - began) / count * 1e9)
 } }]==]
-
-local function median(list)
-  table.sort(list)
-  return list[math.ceil(#list / 2)]
-end
 
 local function measure(nginx, call, keys)
   local times, ratios = { {}, {} }, {}

@@ -3,6 +3,7 @@
 --     luajit bench/tables/transactions.lua [DIRECTORY ON A DISK]
 local ffi = require "ffi" ---@type any
 local lfs = require "lfs"
+local median = require "median"
 local banks = require "tables.banks"
 
 ffi.cdef "int clock_gettime(int clock, long *time); int usleep(unsigned us); void sync(void);"
@@ -80,11 +81,6 @@ end
 local LABELS = {
   sediment = "Sediment", sqlite = "SQLite (WAL)", lmdb = "LMDB", writemap = "LMDB (MDB_WRITEMAP)",
 }
-
-local function median(list)
-  table.sort(list)
-  return list[math.ceil(#list / 2)]
-end
 
 local function compare(title, sync, processes, names, required)
   local rates, cpu = {}, {}
