@@ -10,7 +10,6 @@ local job_owner = require "sediment.command.load.job_owner"
 local lazy = require "sediment.base.lazy"
 local mirror_owners = require "sediment.command.load.mirror_owners"
 local shell = require "sediment.base.shell"
-local topic_kind = require "sediment.topic.kind"
 
 local queue_layout = lazy.require "sediment.queue.state.layout"
 local queues = lazy.require "sediment.admin.monitoring.queues"
@@ -33,9 +32,7 @@ local OF_MIRROR = "'%s' is the target of %s, so load the mirror's source instead
 ---@param name string
 local function reject_dict(store, name)
   local topic = errors.unless("unknown_topic", core.peek_topic, store, name)
-  if topic and topic_kind.of(topic) == "dict" then
-    errors.fail("policy", "%s", dict_topic.rejection(name))
-  end
+  errors.must(dict_topic.check_not_dict(name, topic))
 end
 
 ---@param store sediment.store a local one

@@ -1,5 +1,7 @@
 -- What to say about a topic that holds a shared dict. Other readers see the dict's encoded values,
 -- so they warn of such a topic, and `sediment put` rejects it.
+local topic_kind = require "sediment.topic.kind"
+
 local dict_topic = {}
 
 local EXPIRED = "warning: the topic holds a shared dict, in which key '%s' has expired; read it "
@@ -8,12 +10,15 @@ local EXPIRED = "warning: the topic holds a shared dict, in which key '%s' has e
 local REJECTED = "topic '%s': it holds a shared dict, whose values are encoded and outlive their "
   .. "expiry; use resty.sediment.dict"
 
---- Returns the message for a caller that would take the dict's encoded values for its own.
+--- Rejects a dict's topic, for a caller that would take its encoded values for its own.
 ---@param name string
+---@param topic? sediment.topic nil if it does not exist
 ---@param option? string with which that caller works on the encoding on purpose
----@return string
-function dict_topic.rejection(name, option)
-  return REJECTED:format(name) .. (option and (", or pass %s for its bytes"):format(option) or "")
+---@return true?, string? message, string? code
+function dict_topic.check_not_dict(name, topic, option)
+  if not topic or topic_kind.of(topic) ~= "dict" then return true end
+  local advice = option and (", or pass %s for its bytes"):format(option) or ""
+  return nil, REJECTED:format(name) .. advice, "policy"
 end
 
 --- Returns a warning if the dict hides this value, which its record keeps for get_stale.
