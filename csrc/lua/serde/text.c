@@ -242,15 +242,28 @@ static int is_utf8(lua_State *L) {
   return 1;
 }
 
-/* core.to_base64(bytes) -> text, with padding */
-static int to_base64(lua_State *L) {
+static int encode_base64(lua_State *L, sdm_base64_variant variant) {
   size_t size;
   const uint8_t *bytes = (const uint8_t *)luaL_checklstring(L, 1, &size);
   char small[SMALL], *out = room_for(L, small, sdm_base64_size(size));
-  char *end = sdm_base64_encode(out, bytes, size, SDM_BASE64_STANDARD);
+  char *end = sdm_base64_encode(out, bytes, size, variant);
   lua_pushlstring(L, out, (size_t)(end - out));
   return 1;
 }
+
+/* Pushes the bytes of `size` digits, or nothing if one of them is not of the variant. */
+static int decode_base64(lua_State *L, const char *text, size_t size, sdm_base64_variant variant) {
+  char small[SMALL], *out = room_for(L, small, size);
+  if (sdm_base64_decode((uint8_t *)out, text, size, variant) < size) return 0;
+  lua_pushlstring(L, out, size * 3 / 4);
+  return 1;
+}
+
+/* core.to_base64(bytes) -> text, with padding */
+static int to_base64(lua_State *L) { return encode_base64(L, SDM_BASE64_STANDARD); }
+
+/* core.to_base64url(bytes) -> text, without padding */
+static int to_base64url(lua_State *L) { return encode_base64(L, SDM_BASE64_URL); }
 
 /* core.from_base64(text) -> bytes | nil unless it is base64 with its padding */
 static int from_base64(lua_State *L) {
@@ -258,10 +271,15 @@ static int from_base64(lua_State *L) {
   const char *text = luaL_checklstring(L, 1, &size);
   if (size % 4 != 0) return 0;
   for (int i = 0; i < 2 && size > 0 && text[size - 1] == '='; i++) size--;
-  char small[SMALL], *out = room_for(L, small, size);
-  if (sdm_base64_decode((uint8_t *)out, text, size, SDM_BASE64_STANDARD) < size) return 0;
-  lua_pushlstring(L, out, size * 3 / 4);
-  return 1;
+  return decode_base64(L, text, size, SDM_BASE64_STANDARD);
+}
+
+/* core.from_base64url(text) -> bytes | nil unless it is URL-safe base64 without padding */
+static int from_base64url(lua_State *L) {
+  size_t size;
+  const char *text = luaL_checklstring(L, 1, &size);
+  if (size % 4 == 1) return 0;
+  return decode_base64(L, text, size, SDM_BASE64_URL);
 }
 
 /* core.decimal_text(bytes, scale) -> text | nil if it is empty or too large */
@@ -303,7 +321,10 @@ static int time_text(lua_State *L) {
 }
 
 const luaL_Reg sdml_json_text_functions[] = {
-    {"json_scan", json_scan},       {"json_rewrite", json_rewrite}, {"json_object", json_object},
-    {"json_unquote", json_unquote}, {"json_minify", json_minify},   {"is_utf8", is_utf8},
-    {"to_base64", to_base64},       {"from_base64", from_base64},   {"decimal_text", decimal_text},
-    {"time_text", time_text},       {"json_split", json_split},     {NULL, NULL}};
+    {"json_scan", json_scan},           {"json_rewrite", json_rewrite},
+    {"json_object", json_object},       {"json_unquote", json_unquote},
+    {"json_minify", json_minify},       {"is_utf8", is_utf8},
+    {"to_base64", to_base64},           {"from_base64", from_base64},
+    {"decimal_text", decimal_text},     {"time_text", time_text},
+    {"json_split", json_split},         {"to_base64url", to_base64url},
+    {"from_base64url", from_base64url}, {NULL, NULL}};

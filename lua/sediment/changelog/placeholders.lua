@@ -48,7 +48,7 @@ function Placeholders.new(setting)
   local codes = bytes:gsub(".", function(c) return "," .. (c:byte() + 128) % 256 - 128 end):sub(2)
   local hex = bytes:gsub(".", function(c) return ("%02x"):format(c:byte()) end)
   local word, base64 = decoded(bytes), core.to_base64(bytes)
-  local url_safe = base64:gsub("[+/]", { ["+"] = "-", ["/"] = "_" })
+  local url_safe = core.to_base64url(bytes) .. base64:match "=*$" -- The connector pads it too.
   local pair = text.join({ word }, { text.quote(word) })
   -- By the column's type: hstore, an array of UUIDs or of numbers, text, bytes, or their arrays.
   local forms = { [pair] = true, [text.quote(pair)] = true }

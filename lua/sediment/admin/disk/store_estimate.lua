@@ -91,12 +91,10 @@ local function totals(partitions)
   return size, offsets
 end
 
-local URL_SAFE = { ["+"] = "-", ["/"] = "_", ["="] = "" }
-
 -- Maintenance and queues create their shared file again if it is missing, as in a backup.
 local function table_part(self, topic, partitions, needs_shared, log, extra)
   local scale, ttl_bytes = log.scale or 1, log.ttl_bytes or 0
-  local id = core.to_base64(core.topic_id(topic)):gsub("%p", URL_SAFE)
+  local id = core.to_base64url(core.topic_id(topic))
   local found = self.table_files[id]
   if not found and not needs_shared then return nil end
   found, self.table_files[id] = found or { others = 0, count = 0 }, nil
