@@ -103,18 +103,6 @@ local function add_partition(row, forecast, cut)
   add_rules(row.rules, forecast)
 end
 
---- The commits of each group that reads the topic.
----@param groups table<string, sediment.group_status>
----@param name string
----@return table<string, table>
-local function readers_of(groups, name)
-  local readers = {}
-  for group, status in pairs(groups) do
-    readers[group] = status.offsets[name] or status.subscribed and status.subscribed[name] and {}
-  end
-  return readers
-end
-
 ---@param topic sediment.topic
 ---@param name string
 ---@param groups table<string, sediment.group_status>
@@ -124,7 +112,7 @@ local function preview_topic(topic, name, groups, at)
   local row = { topic = name, rules = {} } ---@type table<string, any>
   for _, field in ipairs(COUNTS) do row[field] = 0 end
   group_status.add_awaited(groups, name, must(topic:config()))
-  local readers = readers_of(groups, name)
+  local readers = group_status.readers(groups, name)
   local names = check.sorted_keys(readers)
   local result = { row = row, cuts = {}, removed = {}, freed = 0 }
   for p = 0, must(topic:partitions()) - 1 do

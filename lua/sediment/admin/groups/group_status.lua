@@ -100,6 +100,20 @@ function group_status.by_topic(all)
   return by_topic
 end
 
+--- Returns the commits of each group that reads the topic. A group that is only subscribed to it
+--- has an empty table.
+---@param all table<string, sediment.group_status>
+---@param topic string
+---@return table<string, table> commits by group and partition
+function group_status.readers(all, topic)
+  local readers = {}
+  for name, status in pairs(all) do
+    local is_subscribed = status.subscribed and status.subscribed[topic]
+    readers[name] = status.offsets[topic] or is_subscribed and {}
+  end
+  return readers
+end
+
 --- Makes a group count as a reader of the topic, and adds the group if it is missing.
 ---@param all table<string, sediment.group_status>
 ---@param name string
