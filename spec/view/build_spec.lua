@@ -181,7 +181,7 @@ describe("a first build", function()
     fixture.build(views, 1)
     views.v = { from = "rows", map = function(n)
       if n == 1 then fixture.put("keys", { a = false }) end
-      if n == ROWS then left = fixture.rows "auth" end
+      if n == ROWS then left = coroutine.wrap(fixture.rows) "auth" end -- as another reader
       return n
     end }
     fixture.build(views, 2)

@@ -7,7 +7,7 @@ local transact, read, on_call = Output.transact, Input.read, nil
 
 local function ends_of(name)
   return { from = "groups", with = { name }, map = function(_, view)
-    if on_call then on_call() end
+    if on_call then coroutine.wrap(on_call)() end -- as another writer
     return { view:first(name, view.key) or -1, view:last(name, view.key) or -1 }
   end }
 end
