@@ -45,6 +45,26 @@ describe("formats that come later", function()
     assert.equal(9.5, assert(queue:take()).records[1].value.price)
   end)
 
+  it("reach a watcher", function()
+    local watcher = assert(store:kv "t"):watch()
+    output("topics", "t", "--set", "format=json")
+    output("put", "t", "k", '{"price":9.5}')
+    assert.equal(9.5, select(2, watcher:poll(0)).price)
+  end)
+
+  it("reach the keys of a table that a job only reads", function()
+    local visits, found = assert(store:topic("visits", {})), nil
+    local job = assert(store:job {
+      group = "g", topics = { "visits" }, tables = { t = {} },
+      on_record = function(_, db) found = db.t:get(7) end,
+    })
+    assert(job:wait())
+    output("topics", "t", "--set", "key.format=int64")
+    output("put", "t", "7", "seven")
+    assert(visits:append("u1", "") and job:wait() and job:close())
+    assert.equal("seven", found)
+  end)
+
   describe("with the first load", function()
     before_each(function() assert(assert(store:kv "t"):close()) end)
 

@@ -11,6 +11,7 @@ local core = require "sediment.core"
 local failures = require "sediment.table.update.failures"
 local idle_poller = lazy.require "sediment.table.update.idle_poller"
 local kv_topic = require "sediment.table.kv.current_topic"
+local late_formats = require "sediment.table.values.late_formats"
 local own_values = lazy.require "sediment.table.memory.own_values"
 
 ---@class sediment.watcher
@@ -64,6 +65,7 @@ local function next_change(self)
   while rounds > 0 and repairs <= REPAIRS do
     if is_closed(self) then check_open(self) end
     local status, key, value, offset, p = self.cursor:next()
+    if key and tbl.awaits_formats then must(late_formats.check(tbl)) end
     if key then return key, value_of(tbl, value, key, p, offset), offset, p end
     steps = steps + 1
     if status == "resync" then
