@@ -18,6 +18,7 @@ end)
 
 local Cuts = require "sim.view_cuts"
 local Output = require "sediment.job.output"
+local outside_view = require "outside_view"
 local sediment = require "sediment"
 local shop = require "shop"
 
@@ -127,7 +128,7 @@ local interruptions = 0
 function shop.interrupt()
   if interruptions == 0 or cuts.store ~= store or random(8) > 1 then return end
   interruptions = interruptions - 1
-  write_transaction()
+  outside_view(write_transaction)
 end
 
 local function open_job()

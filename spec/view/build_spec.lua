@@ -2,6 +2,7 @@
 local Output = require "sediment.job.output"
 local core = require "sediment.core"
 local fixture = require "view.fixture"
+local outside_view = require "outside_view"
 local sediment = require "sediment"
 local size_limits = require "sediment.job.output.size_limits"
 
@@ -181,7 +182,7 @@ describe("a first build", function()
     fixture.build(views, 1)
     views.v = { from = "rows", map = function(n)
       if n == 1 then fixture.put("keys", { a = false }) end
-      if n == ROWS then left = coroutine.wrap(fixture.rows) "auth" end -- as another reader
+      if n == ROWS then left = outside_view(fixture.rows, "auth") end
       return n
     end }
     fixture.build(views, 2)

@@ -2,12 +2,13 @@
 local Output = require "sediment.job.output"
 local Input = require "sediment.job.view.input"
 local fixture = require "view.fixture"
+local outside_view = require "outside_view"
 
 local transact, read, on_call = Output.transact, Input.read, nil
 
 local function ends_of(name)
   return { from = "groups", with = { name }, map = function(_, view)
-    if on_call then coroutine.wrap(on_call)() end -- as another writer
+    if on_call then outside_view(on_call) end
     return { view:first(name, view.key) or -1, view:last(name, view.key) or -1 }
   end }
 end

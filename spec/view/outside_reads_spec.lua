@@ -1,7 +1,7 @@
 -- A view's function that reads a table through the program's handle, and not with view:get.
 local support = require "support"
 
-local REJECTED = "table 'customers'.*`with`.*view:get"
+local REJECTED = "cannot use .*`with`.*view:get"
 
 describe("a view whose function reads the program's table", function()
   local store
@@ -66,14 +66,64 @@ describe("a view whose function reads the program's table", function()
     })
   end)
 
-  it("leaves the reads of another coroutine alone", function()
+  local INDIRECT_READS = {
+    ["under pcall"] = function(tbl, key) return (pcall(tbl.get, tbl, key)) end,
+    ["in a coroutine"] = function(tbl, key) return coroutine.wrap(tbl.get)(tbl, key) end,
+    ["in a transaction"] = function(tbl, key)
+      return store:transaction(function(tx) return tx:get(tbl, key) end)
+    end,
+  }
+
+  for how, read in pairs(INDIRECT_READS) do
+    it("fails " .. how, function()
+      local customers = assert(store:kv "customers")
+      assert(read(customers, "c1"))
+      local function map(id) return read(customers, id) end
+      assert.matches(REJECTED, failure_of { map = map })
+      assert(store:delete_topic "v" and store:delete_topic "v.memo" and store:delete_group "g")
+      assert.matches(REJECTED, failure_of {
+        collect = function(id, view) view:emit("all", id) end,
+        reduce = function(ids) return map(ids[1]) end,
+      })
+    end)
+  end
+
+  it("fails after a yield, during which the program and other jobs go on", function()
     local customers = assert(store:kv "customers")
-    local request = coroutine.wrap(function() return customers:get "c1" end)
+    local resume = coroutine.wrap(failure_of)
+    resume { map = function(id)
+      coroutine.yield()
+      return customers:get(id)
+    end }
+    assert.equal("{}", customers:get "c1")
+    local other = assert(store:job { group = "other", views = {
+      copy = { from = "orders", map = tostring },
+    } })
+    assert(other:wait() and other:close())
+    assert.matches(REJECTED, resume())
+  end)
+
+  it("makes reads fail if that is an edit, until the script is corrected", function()
+    local customers = assert(store:kv "customers")
+    local function build()
+      local views = { v = { from = "orders", map = tostring } }
+      local job = assert(store:job { group = "g", views = views })
+      assert(job:wait() and job:close())
+      assert.equal("c1", (store:view("v"):get "o1"))
+    end
+    build()
+    assert.matches(REJECTED, failure_of { map = function(id) return customers:get(id) end })
+    build()
+  end)
+
+  it("works if that is a persistent dict", function()
+    local rates = assert(require("resty.sediment.dict").new(store, "rates"))
+    assert(rates:set("c1", 2))
     local job = assert(store:job { group = "g", views = {
-      v = { from = "orders", map = function() return request() end },
+      v = { from = "orders", map = function(id) return rates:get(id) + rates:get_stale(id) end },
     } })
     assert(job:wait() and job:close())
-    assert.equal("{}", (store:view("v"):get "o1"))
+    assert.equal(4, (store:view("v"):get "o1"))
   end)
 
   it("works if that is a plain Lua table", function()

@@ -69,6 +69,7 @@ local function visit_rows(view)
     -- If the function has caught an error of the store in a lookup, its results are invalid.
     -- `call:protect` raises that error again.
     if call.store_failure then break end
+    if call.rejected_read then error(call.rejected_read, 0) end
     if has_failures and has_listed_failure(view, id) then
       view.closures.finish(result, second_result)
       break
