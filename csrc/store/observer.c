@@ -126,8 +126,8 @@ uint64_t sdm_observer_generation(const sdm_observer *o) {
   if (o->state != SDM_OBSERVER_LISTENING) {
     return sdm_file_stamp(o->env->fs, o->env->root, SDM_TOPICS_NAME);
   }
-  /* The count restarts with each incarnation. The end marker differs between them, and outlasts
-  ** their writers. */
+  /* The count restarts with each incarnation. The page's end_marker differs for each, and outlasts
+  ** its writers, so the sum changes even then. */
   return o->page->end_marker + atomic_load(&o->page->topics_generation);
 }
 
@@ -138,7 +138,8 @@ uint64_t sdm_observer_activity(const sdm_observer *o) {
   /* A writer that announces nothing may have come and gone, which replaces this file. */
   uint64_t shutdown = sdm_file_stamp(o->env->fs, o->env->root, SDM_CLEAN_SHUTDOWN_NAME);
   uint64_t announcements = o->page ? atomic_load(&o->page->changes.count) : 0;
-  /* Changes during a pause are not announced, so its end counts too. */
+  /* After a wake-up, writers announce nothing for a moment, and the observer pauses that long. So
+  ** the end of a pause counts as a change. */
   return shutdown + announcements + o->covered_wake_ups;
 }
 

@@ -124,7 +124,7 @@ static void find_cause(const run *r) {
 
 /* Aborts a transaction that has failed, if it is still open. The failure to report stays that of
 ** the transaction; an abort that fails is resumed by the next one. */
-static void abort_failed(const run *r) {
+static void abort_if_open(const run *r) {
   sdk_transactor *x = r->transactor;
   if (x->phase != SDK_PHASE_OPEN || x->health == SDK_FENCED) return;
   find_cause(r);
@@ -146,7 +146,8 @@ static void look_up(const run *r, const char *topic) {
 }
 
 /* Queues a record. It tries again while the queue is full, or while the producer's metadata may
-** merely be outdated. */
+** merely be outdated. The first such error always earns a refresh, and a later one only while a new
+** topic may still be spreading among the brokers. */
 static rd_kafka_resp_err_t produce(const run *r, sdk_record *record) {
   rd_kafka_resp_err_t err = sdk_produce(producer(r), record->topic, NULL, record, NULL);
   int64_t missing_since_ms = 0;
@@ -303,7 +304,8 @@ static int reuse_producer(const run *r) {
   x->failure = (sdk_transaction_failure){0};
 
   /* A new producer takes the id from any successor. So a suspect one is replaced only if the caller
-  ** can detect a successor, which a caller with SDK_UNLESS_FORGOTTEN cannot. */
+  ** can detect a successor, which a caller with SDK_UNLESS_FORGOTTEN cannot. With SDK_NEVER,
+  ** spending it leads to SDM_RESYNC below. */
   if (x->health == SDK_SUSPECT && r->transaction->restart != SDK_UNLESS_FORGOTTEN) {
     sdk_transactor_worsen(x, SDK_SPENT);
   }
@@ -345,7 +347,7 @@ static int attempt(const run *r) {
   rc = sdk_transactor_begin(r->client);
   if (rc == 0) rc = send_records(r);
   for (size_t i = 0; rc == 0 && i < t->offsets_count; i++) rc = send_offsets(r, &t->offsets[i]);
-  if (rc < 0 && !is_interrupted(r)) abort_failed(r);
+  if (rc < 0 && !is_interrupted(r)) abort_if_open(r);
   return rc;
 }
 
@@ -356,8 +358,9 @@ static bool may_repeat(const run *r) {
   if (is_interrupted(r) || code == 0 || x->health == SDK_FENCED) return false;
   if (x->health >= SDK_FORGOTTEN) return true; /* reuse_producer decides. */
   /* A record that a broker has rejected leaves a gap in the sequence numbers, which fails the next
-  ** transaction there. Partitions also forget an idle producer. The abort has repaired both. */
-  if (sdk_is_transient_io(x->failure.err)) return true;
+  ** transaction there. Partitions also forget an idle producer. */
+  bool is_repaired_by_abort = sdk_is_transient_io(x->failure.err);
+  if (is_repaired_by_abort) return true;
   /* A record that has timed out, unlike a call, has had nearly all of the time. */
   if (code == SDM_TIMEOUT) return !x->failure.topic[0];
   return code == SDM_UNAVAILABLE;
@@ -385,7 +388,7 @@ int sdk_transaction_commit(sdk_client *c, const sdk_transaction *t, bool *is_unk
   rc = commit(&r);
   *is_unknown = rc < 0;
   if (rc == 0) return sdk_well(c);
-  abort_failed(&r);
+  abort_if_open(&r);
   return sdm_fail_within(explain(&r, rc), "the transaction may have been committed: ");
 }
 

@@ -14,7 +14,8 @@
 -- commits its records before it polls again is never affected by an unrelated transaction.
 local strays = {}
 
---- A run that was open when a poll began. It outlives its attempt, which is reused.
+--- A *run* is one call of a transaction's function, and an *attempt* is the object that successive
+--- runs reuse. This describes a run that was open when a poll began, also after it has ended.
 ---@class sediment.open_run
 ---@field attempt sediment.claimant
 ---@field thread any the coroutine of its function
@@ -102,9 +103,9 @@ function strays.rewind(attempt, backend, polled)
   attempt:rewind(backend, polled)
 end
 
--- Whether a poll comes from a retry of `run`. None of the `attempts` that it may be for must have
--- seen all stray polls. And either one of them is open on a group's consumer, or the nginx request
--- of `run` may have ended.
+-- Whether a poll comes from a retry of `run`. `attempts` are those that the poll may be for. If one
+-- of them has seen every stray poll, it is merely continuing. Otherwise there must be a sign that
+-- `run` is over: a later transaction polls a group's consumer, or nginx may have ended the request.
 local function is_successor_poll(backend, attempts, run)
   for _, attempt in ipairs(attempts) do
     local continues_stray_polls = has_seen_all_polls(backend.stray, attempt.open_run)

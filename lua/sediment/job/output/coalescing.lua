@@ -6,6 +6,8 @@
 --
 -- Only a whole record can take an edit back. So `outbox.may_edit` is set when a record begins, and
 -- is cleared when the record ends or takes a savepoint.
+--
+-- `outbox.writes` has four entries for each write: its target, key, value and version.
 local size_limits = require "sediment.job.output.size_limits"
 
 local coalescing = {}
@@ -37,7 +39,8 @@ function coalescing.put(tbl, key, text)
   local size, bytes = #key + #text + FRAMING, outbox.bytes
   if size > target.safe_bytes or outbox.is_muted then return false end
   if outbox.thread then outbox:check_caller() end
-  if outbox.life.run then return false end -- The general path rejects a bypassed transaction.
+  local is_in_transaction = outbox.life.run
+  if is_in_transaction then return false end -- Outbox:write rejects a write that bypasses it.
   target.has_other_write = true
 
   local version = target.versions[key]
@@ -54,7 +57,8 @@ function coalescing.put(tbl, key, text)
 
   -- Only a coalescing put through this table can be edited, and only if it had no options.
   local old_text, old_size = version.text, version.droppable_bytes
-  if not (old_text and old_size) or version.tbl ~= tbl.real then return false end
+  local is_coalescing_put = old_text and old_size -- Only such a write has droppable bytes.
+  if not is_coalescing_put or version.tbl ~= tbl.real then return false end
   if version.deadline or version.options then return false end
   if version.is_read then return false end -- The script may use its offset in a condition.
   local growth = #text - #old_text
@@ -68,7 +72,7 @@ function coalescing.put(tbl, key, text)
   edit.old_text = old_text
   outbox.edit_count, outbox.bytes = index, bytes + growth
   version.text, version.droppable_bytes = text, old_size + growth
-  if version.count then version.count = nil end
+  if version.count then version.count = nil end -- That was the sum which `incr` had cached.
   -- The first write has listed the key as touched. List it again if a reader has consumed the list.
   if target.noted > 0 then target:touch(key) end
   return true
