@@ -57,8 +57,8 @@ function coalescing.put(tbl, key, text)
 
   -- Only a coalescing put through this table can be edited, and only if it had no options.
   local old_text, old_size = version.text, version.droppable_bytes
-  local is_coalescing_put = old_text and old_size -- Only such a write has droppable bytes.
-  if not is_coalescing_put or version.tbl ~= tbl.real then return false end
+  if not old_size then return false end -- Only a coalescing write has droppable bytes.
+  if not old_text or version.tbl ~= tbl.real then return false end
   if version.deadline or version.options then return false end
   if version.is_read then return false end -- The script may use its offset in a condition.
   local growth = #text - #old_text
