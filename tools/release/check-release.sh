@@ -18,12 +18,26 @@ run() {                                   # run TARGET [VARIABLE=VALUE...]
     fi | tee -a $results
 }
 
-# The demo builds the product. Kafka's tests mostly wait for brokers, so they run beside the others.
-# Their packages come first, because two installations cannot run at once.
+run_benchmarks() {
+    run bench ARGS=W2 KEYS=1000 COUNT=10000 ROUNDS=1
+    run bench-compare ROUNDS=1
+    run bench-instructions
+    run bench-space KEYS=2000
+    run bench-scale ARGS=keys=20000
+    run bench-changelogs COUNT=2000
+    run bench-tiering MB=512
+    run bench-kafka COUNT=10000 ROUNDS=1
+    run bench-openresty ROUNDS=1 ${OPENRESTY:+"NGINX=$OPENRESTY"}
+}
+
+# Kafka's tests mostly wait for brokers, and the benchmarks use one core, so both run beside the
+# rest. The product and their packages come first, since two builds or installations would collide.
 run demo
-[ -n "$only" ] || sh tools/setup/install-deps.sh kafka
+for scope in kafka bench instructions; do
+    [ -n "$only" ] || sh tools/setup/install-deps.sh $scope
+done
 run kafka N=1 LUA=lua5.4 DISTURBANCES=killed_leader &
-run test-ext4
+run_benchmarks &
 run test-repeats
 run deb
 run aarch64
@@ -38,15 +52,7 @@ run fuzz SECONDS=15
 run sabotage ONLY=renames-not-synced
 run decoders N=3
 run changelogs
-run bench ARGS=W2 KEYS=1000 COUNT=10000 ROUNDS=1
-run bench-compare ROUNDS=1
-run bench-instructions
-run bench-space KEYS=2000
-run bench-scale ARGS=keys=20000
-run bench-changelogs COUNT=2000
-run bench-tiering MB=512
-run bench-kafka COUNT=10000 ROUNDS=1
-run bench-openresty ROUNDS=1 ${OPENRESTY:+"NGINX=$OPENRESTY"}
+run test-ext4
 wait
 
 passed=$(grep -c ^ok $results) failed=$(grep -c ^FAILED $results)
