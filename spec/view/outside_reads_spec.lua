@@ -1,7 +1,7 @@
 -- A view's function that reads a table through the program's handle, and not with view:get.
 local support = require "support"
 
-local REJECTED = "cannot use .*`with`.*view:get"
+local REJECTED = "table 'customers'.*`with`.*view:get"
 
 describe("a view whose function reads the program's table", function()
   local store
@@ -71,6 +71,9 @@ describe("a view whose function reads the program's table", function()
     ["in a coroutine"] = function(tbl, key) return coroutine.wrap(tbl.get)(tbl, key) end,
     ["in a transaction"] = function(tbl, key)
       return store:transaction(function(tx) return tx:get(tbl, key) end)
+    end,
+    ["in a transaction's range"] = function(tbl)
+      return store:transaction(function(tx) return (tx:range(tbl)()) end)
     end,
   }
 

@@ -4,8 +4,8 @@ local bypass = require "sediment.base.bypass"
 
 local view_function = { is_running = false }
 
-local REJECTED = "a view's function cannot use %s, since the view would miss later changes; "
-  .. "name the table in `with`, and read it with view:get"
+local REJECTED = "the view would miss the changes of the table '%s'; name that table in `with`, "
+  .. "and read it with view:get"
 local MAIN = {} -- LuaJIT has no coroutine for its main thread.
 
 -- The call of each coroutine that is in a view's function. A function may yield, and the rest of
@@ -38,23 +38,17 @@ local function is_caller(thread)
   return status == "normal"
 end
 
---- Raises if the caller is a view's function.
----@param subject string what the caller has used
-function view_function.reject(subject)
-  for thread, call in pairs(calls) do
-    if is_caller(thread) then
-      call.rejected_read = REJECTED:format(subject)
-      error(call.rejected_read, 0)
-    end
-  end
-end
-
---- The same for a read. It permits the job's own tables, and a persistent dict, which stands in for
---- one of nginx and so raises no errors.
+--- Raises if the caller is a view's function. It permits the job's own tables, and a persistent
+--- dict, which stands in for one of nginx and so raises no errors.
 ---@param tbl sediment.table.fields
 function view_function.check_read(tbl)
   if tbl.is_unchecked or bypass.exempt[tbl] then return end
-  view_function.reject(("the program's handle of the table '%s'"):format(tbl.name))
+  for thread, call in pairs(calls) do
+    if is_caller(thread) then
+      call.rejected_read = REJECTED:format(tbl.name)
+      error(call.rejected_read, 0)
+    end
+  end
 end
 
 return view_function
