@@ -31,7 +31,7 @@ describe("a release", function()
       for called in rule:gmatch "%$%(MAKE%) ([%w-]+)" do run(called) end
     end
     local script = disk.read "tools/release/check-release.sh"
-    for target in script:gmatch "\n *run (%S+)" do run(target) end
+    for target in script:gmatch "%srun (%S+)" do run(target) end
     assert.same({}, left)
   end)
 end)

@@ -4,9 +4,9 @@
 #     [OPENRESTY=BINARY] tools/release/check-release.sh [TARGET]
 cd "$(dirname "$0")/../.." || exit 1
 unset MAKEFLAGS MFLAGS MAKELEVEL ONLY
-only=${1:-} logs=build/release-logs
+only=${1:-} logs=$PWD/build/release-logs
 results=$logs/results.txt
-mkdir -p $logs && : > $results || exit 1
+mkdir -p "$logs" && : > "$results" || exit 1
 
 run() {                                   # run TARGET [VARIABLE=VALUE...]
     [ "${only:-$1}" = "$1" ] || return 0
@@ -15,7 +15,7 @@ run() {                                   # run TARGET [VARIABLE=VALUE...]
         echo "ok     make $* ($(($(date +%s) - began)) s)"
     else
         echo "FAILED make $* ($logs/$1.log)"
-    fi | tee -a $results
+    fi | tee -a "$results"
 }
 
 run_benchmarks() {
@@ -30,14 +30,26 @@ run_benchmarks() {
     run bench-openresty ROUNDS=1 ${OPENRESTY:+"NGINX=$OPENRESTY"}
 }
 
+# The tests replace the modules with builds that have assertions, so whatever runs beside them needs
+# a tree of its own. A single target runs in this one.
+in_copy() (                               # in_copy NAME COMMAND...
+    tree=build/release-trees/$1
+    shift
+    if [ -z "$only" ]; then
+        rm -rf "$tree" && mkdir -p "$tree" && tar -cf - --exclude=./build . | tar -xf - -C "$tree"
+        cd "$tree" || { echo "FAILED $*" | tee -a "$results"; exit; }
+    fi
+    "$@"
+)
+
 # Kafka's tests mostly wait for brokers, and the benchmarks use one core, so both run beside the
-# rest. The product and their packages come first, since two builds or installations would collide.
+# rest. Their packages come first, since two installations would collide.
 run demo
 for scope in kafka bench instructions; do
     [ -n "$only" ] || sh tools/setup/install-deps.sh $scope
 done
-run kafka N=1 LUA=lua5.4 DISTURBANCES=killed_leader &
-run_benchmarks &
+in_copy kafka run kafka N=1 LUA=lua5.4 DISTURBANCES=killed_leader &
+in_copy bench run_benchmarks &
 run test-repeats
 run deb
 run aarch64
@@ -55,6 +67,6 @@ run changelogs
 run test-ext4
 wait
 
-passed=$(grep -c ^ok $results) failed=$(grep -c ^FAILED $results)
+passed=$(grep -c ^ok "$results") failed=$(grep -c ^FAILED "$results")
 echo "$passed passed, $failed failed"
 [ "$failed" -eq 0 ] && [ "$passed" -gt 0 ]
