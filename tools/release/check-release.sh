@@ -42,6 +42,9 @@ in_copy() (                               # in_copy NAME COMMAND...
     "$@"
 )
 
+# A part of the tests that yields the CPU to three lanes can exceed its usual time limit.
+export TEST_SECONDS_MAX=7200
+
 # Kafka's tests mostly wait for brokers, and the benchmarks use one core, so both run beside the
 # rest. Their packages come first, since two installations would collide.
 run demo
