@@ -92,6 +92,7 @@ describe("a backup", function()
   for _, suffix in ipairs { "index", "timeindex" } do
     it("has the ." .. suffix .. " that a closed segment of the store lacks", function()
       local store = make()
+      support.damaged()
       local missing = { ("/t-0/%020d."):format(10) .. suffix, ("/c-0/%020d."):format(0) .. suffix }
       for _, name in ipairs(missing) do assert(os.remove(path .. name)) end
       assert.is_true(store:backup(copy))
